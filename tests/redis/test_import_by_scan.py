@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
 
@@ -71,6 +72,19 @@ def test_the_cut_over_finds_what_no_notification_has_named(start_redis: Start, t
     assert [counts[name] for name in ("verified", "repaired", "deleted", "extra")] == [5, 4, 1, 1]
     assert client(target).delete("of another client")
     assert_same(contents(source), contents(target))
+
+
+def test_a_save_does_not_hide_the_writes_during_the_cut_over(start_redis: Start, target: int, stack: ExitStack):
+    source = start_redis("--rename-command", "PSYNC", "")
+    client(source).eval("for n = 1, 20000 do redis.call('SET', n, n) end", 0)
+    following = Following(stack, source, target)
+    following.wait_ready()
+    with ThreadPoolExecutor() as pool:
+        result = pool.submit(following.cut_over, status=1)
+        while not result.done():
+            # The count of changes is 0 whenever the import can read it.
+            client(source).pipeline(transaction=False).incr("orders").save().execute()
+    assert "may still take writes" in result.result()["errors"][0]
 
 
 @pytest.mark.parametrize(

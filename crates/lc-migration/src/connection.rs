@@ -28,7 +28,8 @@ pub(super) struct Server {
     pub port: u16,
     user: Option<String>,
     password: Option<String>,
-    tls: Option<VisitorTls>,
+    /// With the host name of the URL.
+    tls: Option<(VisitorTls, String)>,
     retry_for: Duration,
     /// The databases that are imported into this Lightcone node.
     pub databases: Databases,
@@ -71,12 +72,13 @@ impl Server {
         let (host, port) = address.rsplit_once(':').ok_or_else(shape)?;
         let unreadable = |error| Error::Failed(format!("read {option}-password-file: {error}"));
         let read = |path| lc_env::read_first_line(path).map_err(unreadable);
+        let host = Some(host.trim_matches(['[', ']'])).filter(|host| !host.is_empty()).ok_or_else(shape)?;
         Ok(Server {
-            host: Some(host.trim_matches(['[', ']'])).filter(|host| !host.is_empty()).ok_or_else(shape)?.to_owned(),
+            host: host.to_owned(),
             port: port.parse().map_err(|_| shape())?,
             user: user.map(str::to_owned),
             password: password_file.map(read).transpose()?,
-            tls,
+            tls: tls.map(|tls| (tls, host.to_owned())),
             retry_for: Duration::from_millis(retry_for_ms),
             databases: Databases::default(),
             waits_for_majority: Arc::default(),
@@ -86,12 +88,21 @@ impl Server {
 
     /// Opens a connection and signs in.
     pub(super) async fn open(&self) -> io::Result<Box<dyn Socket>> {
-        let connect = async {
+        let connect_tcp = async || {
             let tcp = TcpStream::connect((self.host.as_str(), self.port)).await?;
-            tcp.set_nodelay(true)?;
+            tcp.set_nodelay(true).map(|()| tcp)
+        };
+        let connect = async {
+            let tcp = connect_tcp().await?;
             io::Result::<Box<dyn Socket>>::Ok(match &self.tls {
                 None => Box::new(tcp),
-                Some(tls) => Box::new(tls.connect(&self.host, tcp).await?),
+                Some((tls, named)) => match tls.connect(&self.host, tcp).await {
+                    // A hosted cluster announces its masters' addresses, but its certificate has only its name.
+                    Err(error) if error.kind() == io::ErrorKind::InvalidData && *named != self.host => {
+                        Box::new(tls.connect(named, connect_tcp().await?).await?)
+                    }
+                    connected => Box::new(connected?),
+                },
             })
         };
         let mut socket = tokio::time::timeout(CONNECT_TIMEOUT, connect).await??;

@@ -112,19 +112,35 @@ impl Scanner<'_> {
         Ok(None)
     }
 
+    /// Scans until the source is known to have taken no write during the last scan, or to be still in use.
     async fn cut_over(&mut self) -> io::Result<()> {
+        let (report, mut doubtful_scans) = (&self.import.report, 0);
+        let differences = || {
+            let counts = report.counts();
+            counts.repaired + counts.deleted
+        };
         loop {
+            let known_differences = differences();
             self.scan(Work::Compare, Phase::Verifying).await?;
-            // A lost notification is of a write after the cut-over.
-            drop(self.notifications.catch_up().await);
+            let is_notified = self.notifications.catch_up().await.is_ok();
             self.copy_changed().await?;
             let signs = self.read_signs().await?;
-            let Some(why) = signs.reset_since(&self.signs) else {
-                let is_active = signs.has_changes_since(&self.signs) || self.notifications.writes() > 0;
-                self.import.report.counts().source_is_active |= is_active;
+            if let Some(why) = signs.reset_since(&self.signs) {
+                self.warn(&format!("{why}; scanning it again"));
+                continue;
+            }
+            let is_active = signs.has_changes_since(&self.signs) || self.notifications.writes() > 0;
+            let is_certain = is_notified && self.signs.has_all_events() && signs.has_all_events()
+                || signs.counts_all_since(&self.signs).unwrap_or(differences() == known_differences);
+            doubtful_scans += 1;
+            if is_active || is_certain {
+                report.counts().source_is_active |= is_active;
                 return Ok(());
-            };
-            self.warn(&format!("{why}; scanning it again"));
+            } else if doubtful_scans == DOUBTFUL_SCANS_MAX {
+                report.counts().source_is_active = true;
+                return Err(io::Error::other("the source may still take writes; stop them, and run the import again"));
+            }
+            self.warn("the statistics of the source do not show whether it still takes writes; scanning it again");
         }
     }
 
@@ -281,6 +297,8 @@ impl Scanner<'_> {
 
 const HIDDEN_SETTING: &str = "the lag is unknown, because CONFIG GET does not show notify-keyspace-events; \
     unless that is EA, keys can be stale until the cut-over";
+/// A source without writes saves at most twice, and then no scan finds a difference.
+const DOUBTFUL_SCANS_MAX: u32 = 3;
 const ROUND_LENGTH: usize = 4 * CONNECTIONS * BATCH_LENGTH;
 /// Also the shortest pause between two scans of a source without notifications.
 const CHECK_EVERY: Duration = Duration::from_secs(3);

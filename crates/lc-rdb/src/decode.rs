@@ -36,6 +36,8 @@ const ARRAY: u8 = 28;
 const KEY_METADATA: u8 = 243;
 /// The module type `ReJSON-RL`, with the encoding version 3 in the lowest ten bits.
 pub(crate) const JSON_ID: u64 = 0x45e2_5238_df91_2c03;
+/// No node stores a larger document.
+const JSON_BYTES_MAX: usize = 8 << 20;
 pub(crate) const MODULE_END: u64 = 0;
 pub(crate) const MODULE_STRING: u64 = 5;
 
@@ -166,10 +168,16 @@ impl<R: Read> Input<R> {
     pub(crate) fn module_value(&mut self) -> Result<Result<Value, Error>, Error> {
         const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let id = self.length()?;
-        let name = || (0..9).map(|at| char::from(LETTERS[(id >> (58 - 6 * at)) as usize & 63])).collect();
-        // The versions 2 and 3 begin with the document's text.
-        let text = self.module_items()?.filter(|_| (JSON_ID - 1..=JSON_ID).contains(&id));
-        Ok(text.map(Value::Json).ok_or_else(|| Error::Module(name())))
+        let name = || -> String { (0..9).map(|at| char::from(LETTERS[(id >> (58 - 6 * at)) as usize & 63])).collect() };
+        // The versions 2 and 3 begin with the document's text, and version 4 with its CBOR.
+        Ok(match self.module_items()? {
+            Some(text) if (JSON_ID - 1..=JSON_ID).contains(&id) => Ok(Value::Json(text)),
+            Some(cbor) if id == JSON_ID + 1 => crate::cbor::to_json(&cbor, JSON_BYTES_MAX).map(Value::Json),
+            _ if id >> 10 == JSON_ID >> 10 => {
+                Err(Error::Module(name() + &format!(" of encoding version {}", id & 1023)))
+            }
+            _ => Err(Error::Module(name())),
+        })
     }
 
     /// Reads all items, and returns the first string.

@@ -6,6 +6,7 @@
 //! Proof: tests.rs; the fuzz target `rdb`; tests/redis/test_import.py with real servers.
 //! Start: value.rs for the data model, file.rs for the layout of a file, decode.rs for the encodings.
 
+mod cbor;
 mod checksum;
 mod compare;
 mod decode;

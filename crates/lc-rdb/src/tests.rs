@@ -95,7 +95,10 @@ fn every_truncation_and_every_changed_byte_of_a_file_is_found() {
 fn a_module_value_is_named_and_skipped() {
     let file = b"REDIS0009\x07\x01j\x81\x45\xe2\x52\x38\xdf\x91\x2c\0\x05\x02{}\0\0\x01k\x01v\xff\0\0\0\0\0\0\0\0";
     let [Item::Record(module), Item::Record(next)] = &items(file).unwrap()[..] else { panic!("two records") };
-    assert_eq!((&module.value, &next.key[..]), (&Err(Error::Module("ReJSON-RL".into())), &b"k"[..]));
+    assert_eq!(
+        (&module.value, &next.key[..]),
+        (&Err(Error::Module("ReJSON-RL of encoding version 0".into())), &b"k"[..])
+    );
 }
 
 #[test]

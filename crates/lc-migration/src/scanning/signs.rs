@@ -16,6 +16,8 @@ pub(super) struct Signs {
     pub events: Option<Vec<u8>>,
     /// The source's count of changes, which a save lowers.
     changes: Option<u64>,
+    /// The number of saves, and the time of the last.
+    saves: [Option<String>; 2],
 }
 
 impl Signs {
@@ -38,6 +40,7 @@ impl Signs {
             flushes: ["cmdstat_flushall", "cmdstat_flushdb", "cmdstat_swapdb"].map(calls),
             events: setting.into_iter().nth(1),
             changes: field("rdb_changes_since_last_save").and_then(|count| number(count.as_bytes())),
+            saves: ["rdb_saves", "rdb_last_save_time"].map(field),
         })
     }
 
@@ -53,6 +56,11 @@ impl Signs {
 
     pub(super) fn has_changes_since(&self, earlier: &Signs) -> bool {
         self.changes > earlier.changes
+    }
+
+    /// Whether the count of changes would show every write since then; `None` if the source hides it.
+    pub(super) fn counts_all_since(&self, earlier: &Signs) -> Option<bool> {
+        self.changes.map(|_| self.saves == earlier.saves && self.changes >= earlier.changes)
     }
 
     /// Whether the setting is known to cover all types of keys.

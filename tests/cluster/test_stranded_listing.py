@@ -25,6 +25,16 @@ def strand(cluster: Cluster, write: Callable[[redis.Redis], None], count: int, *
     wait_until(lambda: len(cluster.http("GET", "/v1/stranded-writes")[1]["writes"]) == count, "the stranded writes are listed", timeout_s=120)
 
 
+def test_an_append_is_not_replayed_before_an_earlier_one(cluster: Cluster) -> None:
+    strand(cluster, lambda eu: [eu.rpush("t:queue", job) for job in "ab"], 2)
+    first, second = (write["id"] for write in cluster.http("GET", "/v1/stranded-writes")[1]["writes"])
+    cluster.run("stranded", "replay", second)
+    assert cluster.redis("us-east").lrange("t:queue", 0, -1) == []
+    for write in (first, second):
+        cluster.cli("stranded", "replay", write)
+    assert cluster.redis("us-east").lrange("t:queue", 0, -1) == ["a", "b"]
+
+
 def test_writes_are_listed_as_commands_in_pages_and_only_within_the_placement(cluster: Cluster) -> None:
     def write(eu: redis.Redis) -> None:
         eu.rpush("t:queue", "first job")

@@ -3,7 +3,7 @@
 import time
 from pathlib import Path
 
-from harness import running_cluster
+from harness import running_cluster, wait_until
 from moving import move
 from splitting import Writer, wait_for_progress
 
@@ -31,3 +31,41 @@ def test_the_pause_of_a_move(tmp_path: Path) -> None:
                     writer.stop()
                 longest, errors = max(it.longest_s for it in of_key), sum(len(it.errors) for it in of_key)
                 print(f"{key:13} longest write {longest:.2f} s, {errors} errors")
+
+
+def test_a_small_move_beside_ten_times_the_keys(tmp_path: Path) -> None:
+    with running_cluster(tmp_path, regions=["us-east"], options=("--shards", "2")) as cluster:
+        client, stored = cluster.redis("us-east"), 0
+        client.mset({f"{{b}}{number}": "x" for number in range(100)})
+        for keys in (50_000, 500_000):
+            for start in range(stored, keys, 1000):
+                client.mset({f"{{bar}}{number}": "x" * 100 for number in range(start, start + 1000)})
+            # A restart drops the index by slot, which the first move builds.
+            stored, times = keys, []
+            cluster.fault("kill", "us-east/s0")
+            cluster.fault("start", "us-east/s0")
+            wait_until(lambda: cluster.run("shard", "move", "--slots", "7", "--to", "1", "--dry-run").returncode == 0, "a plan")
+            for target in "101010":
+                began = time.monotonic()
+                cluster.cli("shard", "move", "--slots", "3300", "--to", target)
+                times.append(time.monotonic() - began)
+            print(f"\nbeside {keys} keys: first move {times[0]:.2f} s, later ones out {times[2]:.2f} and {times[4]:.2f} s")
+
+
+def test_the_time_until_another_region_serves_a_killed_node(tmp_path: Path) -> None:
+    with running_cluster(tmp_path, options=("--shards", "2")) as cluster:
+        for table, options in {"any": [], "safe": ["--writers", "consensus(us-east)"]}.items():
+            cluster.create_table(table, *options)
+        client = cluster.redis("us-east")
+        for _ in range(3):
+            writers = {key: Writer(lambda _, key=key: client.incr(key), 0.01) for key in ("any:{foo}", "safe:{foo}")}
+            wait_for_progress(list(writers.values()))
+            cluster.fault("kill", "us-east/s1")
+            began, counts, waits = time.monotonic(), {key: len(it.acknowledged) for key, it in writers.items()}, {}
+            for key, writer in writers.items():
+                wait_until(lambda key=key, it=writer, counts=counts: len(it.acknowledged) > counts[key], "a write succeeds")
+                waits[key] = f"{time.monotonic() - began:.2f} s"
+                writer.stop()
+            print(f"\nfirst write after the kill: {waits}; target 3 s")
+            cluster.fault("start", "us-east/s1")
+            cluster.cli("home", "move", "safe", "us-east")

@@ -218,7 +218,8 @@ def test_a_lost_shard_fails_only_its_keys_and_loses_no_acknowledged_write(cluste
     with ThreadPoolExecutor() as threads:
         counted = threads.submit(count)
         wait_until(lambda: int(cluster.redis(THERE).get(far) or 0) > 50, "the client writes")
-        cluster.fault("kill", THERE)
+        for node in ("eu-west/s1", THERE):
+            cluster.fault("kill", node)
     assert client.set(near, 1)
     with pytest.raises(redis.ResponseError, match="UNAVAILABLE shard 1 is unreachable in us-east"):
         client.get(far)
@@ -226,8 +227,10 @@ def test_a_lost_shard_fails_only_its_keys_and_loses_no_acknowledged_write(cluste
     with pytest.raises(redis.ResponseError, match="not executed"):
         client.flushall()
     assert client.get(near) == "1"
-    cluster.fault("start", THERE)
-    assert int(wait_until(lambda: client.get(far), "the shard is back")) - counted.result() in (0, 1)
+    for node in ("eu-west/s1", THERE):
+        cluster.fault("start", node)
+    wait_until(lambda: cluster.direct(THERE).get(far), "the shard is back")
+    assert int(wait_until(lambda: client.get(far), "the shard is served")) - counted.result() in (0, 1)
 
 
 def test_a_write_to_all_shards_succeeds_as_soon_as_a_shard_is_back(cluster: Sharded) -> None:
@@ -237,6 +240,18 @@ def test_a_write_to_all_shards_succeeds_as_soon_as_a_shard_is_back(cluster: Shar
         cluster.fault("start", THERE)
         wait_until(lambda: cluster.direct(THERE).set(cluster.key(1, "back"), 1), "the shard accepts writes")
         assert cluster.redis(HERE).script_flush() and cluster.redis(THERE).script_flush()
+
+
+def test_keyspace_notifications_cover_all_shards(cluster: Sharded) -> None:
+    client, keys = cluster.redis(HERE), [cluster.key(shard, "told") for shard in (0, 1)]
+    client.config_set("notify-keyspace-events", "Ex")
+    with client.pubsub() as subscriber:
+        subscriber.subscribe("__keyevent@0__:expired")
+        assert subscriber.get_message(timeout=30)["type"] == "subscribe"
+        for key in keys:
+            client.set(key, 1, px=50)
+        assert sorted(subscriber.get_message(timeout=30)["data"] for _ in keys) == sorted(keys)
+    client.config_set("notify-keyspace-events", "")
 
 
 def test_a_silent_shard_does_not_hold_a_client_for_ever(cluster: Sharded) -> None:

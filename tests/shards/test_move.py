@@ -5,7 +5,6 @@ import signal
 import time
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -252,19 +251,46 @@ def test_a_flush_during_a_move_leaves_no_key(cluster: Sharded) -> None:
     assert_one_copy(cluster, "eu-west")
 
 
-def test_an_erasure_during_a_move_begins_in_no_shard(tmp_path: Path) -> None:
-    with sharded(tmp_path, shards=3) as cluster:
-        client, key, pid = cluster.redis("us-east"), cluster.key(2, "person:"), cluster.pid("eu-west/s1")
-        client.set(key, "private")
-        begin_move(cluster, 5)
-        # The move waits for this node.
-        os.kill(pid, signal.SIGSTOP)
-        refused = cluster.run("erase", key)
-        os.kill(pid, signal.SIGCONT)
-        assert "nothing was erased" in refused.stderr and client.get(key) == "private"
-        wait_for_operation(cluster)
-        assert cluster.json("erase", "status")["erasures"] == []
-        assert cluster.json("erase", key)["found"] == 1 and client.get(key) is None
+@pytest.mark.parametrize("step", [5, 10, 17, 20])
+def test_an_erasure_at_any_step_of_a_move_leaves_no_copy(cluster: Sharded, step: int) -> None:
+    keys = fill(client := cluster.redis(NEAR), 1000)
+    client.set(key := f"{{b}}person:{step}", "private")
+    source = begin_move(cluster, step)
+    assert cluster.json("erase", key, "--now")["state"] == "purged"
+    assert wait_for_operation(cluster)["state"] == "done" and owner(cluster) == 1 - source
+    assert read_all(cluster.redis(OTHER), [key, *keys]) == [None, *keys]
+    assert_one_copy(cluster, "eu-west")
+
+
+def test_no_context_from_before_a_move_matches_after_it(cluster: Sharded) -> None:
+    client, keys = cluster.redis(NEAR), [f"{{b}}price:{number}" for number in range(20)]
+    client.mset(dict.fromkeys(keys, 10))
+    outdated = [run(client, "CONTEXT K", key) for key in keys]
+    client.mset(dict.fromkeys(keys, 20))
+    client.set("kept:{b}", "tea")
+    unresolved = run(client, "CONTEXT K", "kept:{b}")
+    move(cluster)
+    assert not any(run(client, f"SET K 11 IFCONTEXT {old}", key) for key, old in zip(keys, outdated, strict=True))
+    assert run(client, f"RESOLVE K {unresolved} milk", "kept:{b}") == 2
+    assert run(client, f"RESOLVE K {run(client, 'CONTEXT K', 'kept:{b}')} both", "kept:{b}") == 1
+
+
+def test_a_blocked_read_of_new_entries_misses_none_in_a_move(cluster: Sharded) -> None:
+    cluster.redis(NEAR).xadd("{b}events", {"n": 0}, "1-1")
+    with ThreadPoolExecutor() as pool:
+        read = pool.submit(cluster.redis(NEAR, socket_timeout=130).xread, {"{b}events": "$"}, block=120_000)
+        wait_until(lambda: sum(cluster.redis(it).info("clients")["blocked_clients"] for it in (NEAR, OTHER)), "it blocks")
+        move(cluster)
+        cluster.redis(OTHER).xadd("{b}events", {"n": 1}, "2-1")
+        assert "2-1" in str(read.result()) and "1-1" not in str(read.result())
+
+
+def test_a_move_keeps_the_last_use_of_cached_keys(cluster: Sharded) -> None:
+    client = cluster.redis(NEAR)
+    client.set("cached:{b}", "cold")
+    wait_until(lambda: client.object("idletime", "cached:{b}") >= 8, "the key is idle")
+    move(cluster)
+    assert client.object("idletime", "cached:{b}") >= 8
 
 
 def test_a_move_that_exceeds_its_pause_leaves_no_copy(cluster: Sharded) -> None:

@@ -1,7 +1,10 @@
 """Drills and availability in a cluster with several shards."""
 
 import json
+import os
+import signal
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -52,8 +55,59 @@ def test_a_drill_begins_in_no_shard_if_one_refuses_it(cluster: Sharded) -> None:
     cluster.fault("start", f"{AP}/s1")
 
 
+@pytest.mark.parametrize("fault", [pytest.param(signal.SIGKILL, marks=pytest.mark.short), signal.SIGSTOP])
+def test_another_region_serves_the_shard_of_a_failed_node_unless_a_placement_forbids_it(tmp_path: Path, fault: int) -> None:
+    with sharded(tmp_path, regions=(US, EU, AP)) as cluster, cluster.redis(f"{EU}/s1").pubsub() as subscriber:
+        cluster.create_table("local", "--placement", US)
+        cluster.create_table("foreign", "--placement", f"{EU},{AP}")
+        client, key, pid = cluster.redis(US), cluster.key(1, "cart:"), cluster.pid(f"{US}/s1")
+        cluster.redis(EU).set(foreign := cluster.key(1, "foreign:"), "private")
+        subscriber.subscribe("news")
+        assert subscriber.get_message(timeout=30)["type"] == "subscribe"
+        os.kill(pid, fault)
+        try:
+            wait_until(lambda: client.get(key) is None, "another region serves the shard")
+            assert client.pipeline().incr(key).incr(key).execute() == [1, 2]
+            with pytest.raises(redis.ResponseError, match="placement forbids"):
+                client.keys()
+            client.config_set("notify-keyspace-events", "E$")
+            with client.pubsub() as notified:
+                notified.subscribe("__keyevent@0__:set")
+                assert notified.get_message(timeout=30)["type"] == "subscribe"
+                client.set(key, 3)
+                cluster.redis(EU).set(foreign, "changed")
+                assert (notified.get_message(timeout=30)["data"], notified.get_message(timeout=1)) == (key, None)
+            client.publish("news", "hello")
+            assert subscriber.get_message(timeout=30)["data"] == "hello"
+            with pytest.raises(redis.ResponseError, match="UNAVAILABLE.*placement forbids"):
+                client.set(cluster.key(1, "local:"), "private")
+            with pytest.raises(redis.ResponseError, match="UNAVAILABLE|ELSEWHERE"):
+                client.get(foreign)
+        finally:
+            if fault == signal.SIGSTOP:
+                os.kill(pid, signal.SIGCONT)
+
+
+def test_a_narrower_placement_ends_the_blocked_commands_of_other_regions(tmp_path: Path) -> None:
+    with sharded(tmp_path, regions=(US, EU, AP)) as cluster, ThreadPoolExecutor() as pool:
+        cluster.create_table("jobs")
+        keys = [cluster.key(shard, "jobs:") for shard in (0, 1)]
+        cluster.fault("kill", f"{EU}/s1")
+        wait_until(lambda: cluster.redis(EU).llen(keys[1]) == 0, "another region serves the shard")
+        blocked = [pool.submit(cluster.redis(EU, socket_timeout=100).blpop, key, 90) for key in keys]
+        nodes = (f"{EU}/s0", f"{US}/s1", f"{AP}/s1")
+        wait_until(lambda: sum(cluster.redis(it).info("clients")["blocked_clients"] for it in nodes) >= 2, "both block")
+        cluster.fault("start", f"{EU}/s1")
+        narrow = ("table", "alter", "jobs", "--placement", f"{US},{AP}")
+        wait_until(lambda: cluster.run(*narrow).returncode == 0, "the table is narrowed")
+        for key in keys:
+            cluster.redis(US).rpush(key, "private")
+        assert all(isinstance(it.exception(timeout=30), redis.RedisError) for it in blocked)
+        assert [cluster.redis(US).llen(key) for key in keys] == [1, 1]
+
+
 def test_availability_counts_the_commands_that_did_not_reach_their_shard(cluster: Sharded) -> None:
-    cluster.create_table("carts")
+    cluster.create_table("carts", "--placement", AP)
     client, key = cluster.redis(AP), cluster.key(1, "carts:")
     cluster.fault("kill", f"{AP}/s1")
     for command in (("GET", key), ("WITH", "ID", "a", "SET", key, 1)):
@@ -72,20 +126,12 @@ def test_no_command_is_forwarded_to_a_node_that_was_removed_during_a_partition(t
     with sharded(tmp_path, regions=(US, EU, AP)) as cluster:
         client, key = cluster.redis(AP), cluster.key(1, "person:")
         client.set(key, "private")
-
-        def is_refused() -> bool:
-            try:
-                client.get(key)
-            except redis.ResponseError as error:
-                return str(error).startswith("UNAVAILABLE")
-            return False
-
         cluster.fault("cut", f"{AP}/s1")
+        cluster.redis(f"{US}/s1").set(later := cluster.key(1, "later:"), "news")
         wait_until(lambda: cluster.run("region", "remove-node", "3", "--shard", "1").returncode == 0, "the removal")
-        wait_until(is_refused, "the other shard stops using the node", 60)
+        wait_until(lambda: client.get(later), "the other shard uses another region instead", 60)
         assert cluster.json("erase", key, "--now")["state"] == "purged"
         cluster.fault("heal")
-        assert is_refused()
-        with pytest.raises(redis.ResponseError, match="UNAVAILABLE"):
-            client.set(key, "lost")
+        assert client.get(key) is None and client.set(later, "kept")
+        wait_until(lambda: cluster.redis(f"{US}/s1").get(later) == "kept", "the write reaches the shard")
         assert cluster.json("erase", "status", node=f"{AP}/s0")["erasures"][-1]["state"] == "purged"

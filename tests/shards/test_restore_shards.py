@@ -282,6 +282,24 @@ def test_no_transfer_is_divided(bank: tuple[Path, int, int], nodes: Nodes, tmp_p
     assert first.redis.get(ACCOUNTS[1]) == str(received + 1)
 
 
+def test_the_restore_of_one_shard_warns_of_the_transfers_that_it_divides(nodes: Nodes, tmp_path: Path) -> None:
+    [first, *_], upper = two_shards(nodes, archive := tmp_path / "archive", EU, AP)
+    first.cli("table", "create", "bank", "--writers", f"consensus({US})")
+    add_spares(nodes, first, archive, US, EU, AP)
+    writer = Writer(lambda _: transfer(first), pause_s=0)
+    wait_for_progress([writer], 20)
+    during = covered(archive, EU, AP)
+    wait_for_progress([writer], 20)
+    writer.stop()
+    after = covered(archive, EU, AP)
+    for node in upper:
+        node.stop(is_crash=True)
+    command = ("shard", "restore", 1, "--nodes-are-gone", "--dry-run", "--at", first.url)
+    assert "transactions" not in wait_until(lambda: (it := lightcone(*command)).stdout and [it.stderr], "a plan")[0]
+    lose_entries(archive, 1, during, after)
+    assert "this restore divides transactions" in lightcone(*command).stderr
+
+
 def test_a_one_time_backup_divides_no_transfer(nodes: Nodes, tmp_path: Path) -> None:
     [first, *_], _ = two_shards(nodes, tmp_path / "archive", EU, AP)
     first.cli("table", "create", "bank", "--writers", f"consensus({US})")

@@ -266,16 +266,34 @@ def test_a_purge_covers_the_shard_that_has_lost_all_its_databases(tmp_path):
         assert {node["shard"] for node in nodes} == {0, 1}
 
 
+def test_another_region_serves_the_databases_of_a_failed_node_unless_they_are_restricted(tmp_path):
+    other = next(f"e{it}" for it in count() if key_slot(f"sql@e{it}".encode()) >= 8192)
+    with sharded(tmp_path, regions=(US, EU, "ap-northeast")) as cluster:
+        for name in (NAMES[1], other):
+            create_shop(at(cluster, US, "postgres"), name).close()
+        at(cluster, US, other).alter(f'SET PRIMARY REGION "{US}"')
+        at(cluster, US, other).alter(f'ADD SUPER REGION us VALUES "{US}"')
+        at(cluster, US, NAMES[1]).alter(f'SET PRIMARY REGION "{EU}"')
+        at(cluster, US, NAMES[1]).connect().execute("CREATE TABLE visits (n int) LOCALITY REGIONAL BY ROW")
+        cluster.fault("kill", f"{US}/s1")
+        wait_until(lambda: not refusal(at(cluster, US, NAMES[1])), "a client connects")
+        assert value(client := at(cluster, US, NAMES[1]).connect(), INCREMENT) == 1
+        assert value(client, "INSERT INTO visits VALUES (1) RETURNING crdb_region::text") == US
+        assert "placement forbids" in refusal(at(cluster, US, other))
+
+
 def test_a_failed_shard_takes_only_its_own_databases(shards):
     kept, lost = (at(shards, US, name).connect() for name in NAMES)
-    shards.fault("kill", f"{US}/s1")
+    for region in (US, EU):
+        shards.fault("kill", f"{region}/s1")
     try:
         wait_closed(lost)
         assert "shard 1 is unreachable" in refusal(at(shards, US, NAMES[1]))
         assert failure(kept, f"DROP DATABASE IF EXISTS {NAMES[1]}") == "57P03"
         assert value(kept, INCREMENT)
     finally:
-        shards.fault("start", f"{US}/s1")
+        for region in (US, EU):
+            shards.fault("start", f"{region}/s1")
         shards.wait_ready()
 
 

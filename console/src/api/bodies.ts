@@ -976,6 +976,8 @@ export interface Replayed {
   cluster?: string;
   /** The error of a command that failed while others were applied. */
   error?: string;
+  /** `earlier write` if nothing was replayed, because an earlier stranded write appends to the same key. */
+  held_back?: string;
   /** The write's id. */
   id: string;
   /** The operations that cannot be replayed, for example because their values were set again later. If there is one, the write stays on the list, and no part of it was applied unless the response has an `error`. */

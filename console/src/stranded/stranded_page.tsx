@@ -17,9 +17,10 @@ export function StrandedPage() {
   const { answer, problem, again } = useAsked<WritesOfLostHomes>(`/v1/stranded-writes?limit=${PAGE_WRITES}${after}`);
   const [skipped, setSkipped] = useState<string | null>(null);
   const act = useDoing(async (write: WriteOfLostHome, action: "replay" | "overwrite" | "drop") => {
-    const { left_out = [] } = await (action === "drop"
+    const { left_out = [], held_back } = await (action === "drop"
       ? ask<Partial<Replayed>>("DELETE", place(write))
       : ask<Replayed>("POST", `${place(write)}/replay`, { over: action === "overwrite" }));
+    if (held_back) return `Write ${write.id} was not replayed. Replay or drop the earlier writes of its keys first.`;
     setSkipped(left_out.length > 0 ? place(write) : null);
     again();
     return left_out.length > 0 ? null : `Write ${write.id} was ${action === "drop" ? "dropped" : "replayed"}.`;

@@ -125,7 +125,7 @@ async fn preview_elsewhere(
     }
     request.uri = format!("{}?dry_run", request.uri.split('?').next().unwrap_or_default());
     request.body = body.to_string().into();
-    let others = all_shards(node)?.into_iter().filter(|shard| *shard != 0).collect();
+    let others = all_shards(node).await?.into_iter().filter(|shard| *shard != 0).collect();
     Ok(relay_to(node, others, request, true).await)
 }
 
@@ -144,7 +144,7 @@ async fn to_every_shard(
     // Sessions and sizes are about this region, and the keys of an erasure must not leave it.
     let any_region = !erases && !route.path.starts_with("/v1/sessions") && route.path != "/v1/table-sizes";
     // Alarms matter most while a shard is missing.
-    let shards = if merge == Merge::Alarms { node.shard_numbers() } else { all_shards(node)? };
+    let shards = if merge == Merge::Alarms { node.shard_numbers() } else { all_shards(node).await? };
     if shards.is_empty() {
         // A node that founds or restores a shard knows none at first, not even its own.
         return (route.answer)(asked).await;
@@ -167,8 +167,8 @@ async fn to_every_shard(
 }
 
 /// The numbers of all shards. Refuses if some shard is not even known.
-fn all_shards(node: &Node) -> Result<Vec<u16>, Problem> {
-    match node.shard_map_flaw() {
+async fn all_shards(node: &Node) -> Result<Vec<u16>, Problem> {
+    match lc_node::lasting_map_flaw(node).await {
         Some(flaw) => Err(Problem::unavailable(format!("{flaw}; nothing was changed"))),
         None => Ok(node.shard_numbers()),
     }

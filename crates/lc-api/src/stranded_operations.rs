@@ -89,6 +89,9 @@ pub struct Replay {
     /// Replays nothing, and reports in `left_out` what would be skipped. The response has `checked`.
     #[serde(default)]
     pub check: bool,
+    /// The caller replays all writes in their order, so the node need not look for earlier ones.
+    #[serde(default)]
+    pub in_order: bool,
 }
 
 /// The response to a replay.
@@ -119,6 +122,9 @@ pub struct ReplayResult {
     /// Nothing was replayed, because the client has already repeated the write.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retried: bool,
+    /// `earlier write` if nothing was replayed, because an earlier stranded write appends to the same key.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub held_back: Option<String>,
     /// The error of a command that failed while others were applied.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,

@@ -32,7 +32,7 @@ impl Level {
     pub const CONSENSUS: Level = Level(13);
     /// The formats that were added after commit 7458f05. docs/formats/versions.md lists them.
     pub const LIFECYCLE: Level = Level(14);
-    /// The formats of SQL that were added after commit 76bd8ea. docs/formats/versions.md lists them.
+    /// The formats that were added after commit 76bd8ea. docs/formats/versions.md lists them.
     pub const APPLICATIONS: Level = Level(15);
     /// The highest level that this release reads, and the newest link version that it speaks.
     pub const NEWEST: Level = Level::APPLICATIONS;

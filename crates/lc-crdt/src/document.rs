@@ -2,6 +2,7 @@
 //! `lc-db/src/json.rs` builds documents from them.
 
 use bytes::Bytes;
+use lc_core::Hlc;
 use lc_core::wire::{Reader, put_bytes};
 
 use crate::apply::change_element;
@@ -14,9 +15,9 @@ pub struct Stored {
     pub role: Role,
     /// Its type.
     pub shape: Shape,
-    /// The members of an object are shown in the order of these bytes.
+    /// The members of an object are shown in the order of these bytes. See also [`Stored::restated`].
     pub order: Bytes,
-    /// The JSON text of a scalar, or the generation of a container.
+    /// The JSON text of a scalar. For a container, the position of its write; see [`Stored::generation`].
     pub body: Bytes,
 }
 
@@ -40,7 +41,7 @@ pub enum Role {
     Appended = 1,
     /// It is inside such a value.
     Nested = 2,
-    /// It is an unchanged container around such a value.
+    /// It is an unchanged container around such a value, or the unchanged number under an increment.
     Enclosing = 3,
     /// It was written without its content, which other ops or entries have.
     Copied = 4,
@@ -76,9 +77,37 @@ impl Stored {
     }
 
     /// Distinguishes a container from others that were written at its path: the list position of its write, or empty if it
-    /// was written with its parent. `None` for a scalar.
-    pub fn generation(&self) -> Option<&Bytes> {
-        (self.shape != Shape::Scalar).then_some(&self.body)
+    /// was written with its parent. All objects that merge patches create at a path have the same one. `None` for a scalar.
+    pub fn generation(&self) -> Option<&[u8]> {
+        let generation = if self.body.starts_with(SHARED) { SHARED } else { &self.body };
+        (self.shape != Shape::Scalar).then_some(generation)
+    }
+
+    /// An array's number, written again so that an increment which survives the element's removal keeps its base. It
+    /// ranks by the time of the write that has set it, which is kept in `order`.
+    pub fn restated(self, written: Hlc) -> Stored {
+        if self.role == Role::Enclosing {
+            return self;
+        }
+        // Only a replacement can be concurrent with another write of the element.
+        let may_conflict = matches!(self.role, Role::Set | Role::Copied);
+        let order = [&written.0.to_be_bytes()[..], &[u8::from(may_conflict)]].concat().into();
+        Stored { role: Role::Enclosing, order, ..self }
+    }
+
+    /// Whether this is a restated number that a concurrent write of the element may not have seen.
+    pub fn is_restated_replacement(&self) -> bool {
+        self.shape == Shape::Scalar && self.role == Role::Enclosing && self.order.last() == Some(&1)
+    }
+
+    /// The time at which a client wrote this value, if it is in the value of this sibling.
+    fn created(&self, sibling: &Sibling) -> u64 {
+        let time_in = |bytes: &[u8]| bytes.first_chunk().map_or(0, |time| u64::from_be_bytes(*time) << 1 >> 1);
+        match (self.shape, self.role) {
+            (Shape::Scalar, Role::Enclosing) => time_in(&self.order),
+            (Shape::Scalar, _) => sibling.hlc.0,
+            _ => time_in(self.body.strip_prefix(SHARED).unwrap_or(&self.body)),
+        }
     }
 
     /// The number that it is, if any.
@@ -87,12 +116,15 @@ impl Stored {
     }
 }
 
+/// The generation of the objects that merge patches create. In a value it precedes the position, which never starts with 0.
+/// Written from [`lc_core::Level::APPLICATIONS`] on.
+pub const SHARED: &[u8] = &[0];
+
 /// The latest of a cell's concurrent values. A container counts from its creation, so a change inside it never
 /// undoes a concurrent replacement.
 pub fn winner(cell: &Cell) -> Option<(&Sibling, Stored)> {
-    let created = |generation: &Bytes| generation.first_chunk().map_or(0, |time| u64::from_be_bytes(*time) << 1 >> 1);
     let rank = |(sibling, stored): &(&Sibling, Stored)| {
-        (stored.generation().map_or(sibling.hlc.0, created), stored.generation().cloned(), sibling.dot)
+        (stored.created(sibling), stored.generation().map(|_| stored.body.clone()), sibling.dot)
     };
     let values = cell.siblings.iter().filter_map(|sibling| Some((sibling, Stored::decode(&sibling.value)?)));
     values.max_by(|one, other| rank(one).cmp(&rank(other)))
@@ -134,7 +166,8 @@ pub(crate) fn put(
         let shown = |cell: &Cell| winner(cell).map(|(_, stored)| stored.body);
         let before = shown(cell);
         cell.put(stamp, value.clone(), None, resets);
-        is_contested = cell.siblings.len() > 1 && (role == Some(Role::Copied) || shown(cell) != before);
+        let may_lose = matches!(role, Some(Role::Copied | Role::Nested));
+        is_contested = cell.siblings.len() > 1 && (may_lose || shown(cell) != before);
         Vec::new()
     })?;
     let written = role.is_some_and(Role::is_argument).then(|| sibling(stamp, value.clone()));

@@ -6,7 +6,7 @@ use lc_core::{Dot, Hlc, ReplicaId, limits};
 
 use crate::cell::{GENERAL, PLAIN, decode_plain, encode_plain, plain_at};
 use crate::row::{expiry_row, head_row};
-use crate::{Cell, EvictionMarker, FieldTimer, Kind, Rows, Stamp};
+use crate::{CarriedExpiry, Cell, EvictionMarker, FieldTimer, Kind, LastUse, Rows, Stamp};
 
 /// One choice of when the key ends, made by `EXPIRE` or `PERSIST`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -25,8 +25,15 @@ impl ExpirySibling {
             Some(EvictionMarker::Base) => ExpiryClass::Base,
             Some(EvictionMarker::Partial) => ExpiryClass::Partial,
             _ if self.is_field_timer() => ExpiryClass::FieldTimer,
+            _ if self.carried().is_some() => ExpiryClass::Carried,
+            _ if LastUse::decode(self.at_ms).is_some() => ExpiryClass::LastUse,
             _ => ExpiryClass::Key,
         }
+    }
+
+    /// The expiry that this write has only carried along, if it is one.
+    pub fn carried(&self) -> Option<CarriedExpiry> {
+        CarriedExpiry::decode(self.at_ms)
     }
 
     /// Whether this is a [`FieldTimer`], and not the key's own expiry.
@@ -42,10 +49,13 @@ pub(crate) enum ExpiryClass {
     FieldTimer,
     Base,
     Partial,
+    Carried,
+    LastUse,
 }
 
 impl ExpiryClass {
-    pub(crate) const ALL: [ExpiryClass; 4] = [Self::Key, Self::FieldTimer, Self::Base, Self::Partial];
+    pub(crate) const ALL: [ExpiryClass; 6] =
+        [Self::Key, Self::FieldTimer, Self::Base, Self::Partial, Self::Carried, Self::LastUse];
 }
 
 /// The state of a key as a whole. An empty head has no row.
@@ -53,8 +63,8 @@ impl ExpiryClass {
 pub struct Head {
     /// The string or counter.
     pub string: Cell,
-    /// Concurrent choices of expiry, [`FieldTimer`]s and [`EvictionMarker`]s, sorted by dot. One write can leave one
-    /// of each class, its later op first.
+    /// Concurrent choices of expiry, [`FieldTimer`]s, [`EvictionMarker`]s, [`CarriedExpiry`]s and [`LastUse`]s, sorted
+    /// by dot. One write can leave one of each class, its later op first.
     pub expiry: Vec<ExpirySibling>,
     /// Elements of each of [`Kind::COLLECTIONS`].
     pub lengths: Lengths,
@@ -114,11 +124,18 @@ impl Head {
         if self.expiry.is_empty() && self.string.siblings.is_empty() {
             return None;
         }
-        let of_values =
-            self.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced).map(|sibling| sibling.expires_ms);
-        let choices = of_values.chain(self.key_expiry().map(|choice| choice.at_ms));
-        let latest = choices.map(|choice| choice.unwrap_or(u64::MAX)).max();
+        let latest = self.expiry_times().map(|(at_ms, _)| at_ms.unwrap_or(u64::MAX)).max();
         self.evicted_ms().or(latest.filter(|&ms| ms < u64::MAX))
+    }
+
+    /// The concurrent expiry times, each with the dot of its write; `None` means no expiry. The times that writes have
+    /// carried along count only if there is no other.
+    pub fn expiry_times(&self) -> impl Iterator<Item = (Option<u64>, Dot)> {
+        let of_values = self.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced);
+        let of_values = of_values.map(|sibling| (sibling.expires_ms, sibling.dot));
+        let mut chosen = of_values.chain(self.key_expiry().map(|choice| (choice.at_ms, choice.dot))).peekable();
+        let others = if chosen.peek().is_none() { self.expiry.as_slice() } else { &[] };
+        chosen.chain(others.iter().filter_map(|choice| Some((choice.carried()?.0, choice.dot))))
     }
 
     /// The concurrent choices of `EXPIRE` and `PERSIST`, and tombstones.

@@ -11,6 +11,7 @@
 
 mod apply;
 mod bulk;
+mod carried_expiry;
 mod cell;
 mod contexts;
 mod counter;
@@ -25,6 +26,7 @@ mod forget;
 mod head;
 mod join;
 mod json_rules;
+mod last_use;
 mod late;
 mod merge;
 mod note;
@@ -45,6 +47,7 @@ mod usage;
 
 pub use apply::{StoredHead, apply, apply_op, apply_to_map};
 pub use bulk::{BulkRows, RowRange, UNSEEN_ROWS_MAX, count_rows};
+pub use carried_expiry::CarriedExpiry;
 pub use cell::{Cell, Sibling, Visible, score_of_value};
 pub use contexts::Contexts;
 pub use counter::Count;
@@ -57,6 +60,7 @@ pub use forget::{forget_row, key_of_row};
 pub use head::{ExpirySibling, HIDDEN_FOR_MS, Head, Lengths};
 pub use join::{JoinedKeys, KeyRows, ReadError, join};
 pub use json_rules::JsonRules;
+pub use last_use::LastUse;
 pub use late::{LAST_ID, Late, last_id, last_late, late_behind, place_of_late};
 pub use merge::{FunctionFailures, Merge, MergeFunction, Merged};
 pub use note::{Note, Reference};

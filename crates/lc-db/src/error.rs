@@ -181,6 +181,11 @@ impl Error {
         Error::Unavailable("this region is still copying these records from another region; retry shortly".to_owned())
     }
 
+    /// The refusal of a node that is no longer a member.
+    pub fn removed_node() -> Error {
+        Error::Unavailable("this node was removed from its cluster; connect to another node".to_owned())
+    }
+
     /// A caller's error with a fixed text.
     pub fn caller(text: impl Into<Cow<'static, str>>) -> Error {
         Error::Caller(text.into())

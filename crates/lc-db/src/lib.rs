@@ -92,7 +92,9 @@ pub use forwarded_write::{Again, ForwardedWrite, check_clears, primary_of, split
 pub use key_list::KeyList;
 pub use lc_script::observe_kills;
 pub use lists::{End, pushed_at};
-pub use locks::{Arrival, AttemptId, ForeignHolder, Lock, LockHolder, LockMode, LockRequest, outlives_restore};
+pub use locks::{
+    Arrival, AttemptId, ForeignHolder, Lock, LockHolder, LockMode, LockRequest, lock_across_shards, outlives_restore,
+};
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use monitoring::{Call, Excerpt, Monitoring, SlowEntry};
 pub use notices::{Event, Keys, Notices};
@@ -113,7 +115,7 @@ pub use session::sharding::{ClientKind, Ownership, SlotOwner};
 pub use session::{
     Engine, Host, Outcome, Queued, Session, Tally, Turn, WatchStamp, may_answer, put_back, read_command,
 };
-pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words};
+pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words, may_run_in_either};
 pub use shard_scripts::CarriedScripts;
 pub use streams::{is_total as is_stream_total, readable as readable_stream_op, unpacked as texts_of_entry};
 pub use token::{SECRET_BYTES, SessionKey, Token};

@@ -8,6 +8,8 @@ use lc_core::limits::{ENTRY_BYTES_MAX, KEY_BYTES_MAX};
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Hlc, NodeId};
 use lc_crdt::Kind;
+use lc_crdt::Op;
+use lc_policy::KeyClass;
 use lc_policy::{Table, Writers};
 
 use crate::coordination::Isolation;
@@ -309,6 +311,16 @@ impl Txn<'_> {
 /// complete their transactions. No attempt is running any more, so all other locks are needless.
 pub fn outlives_restore(field: &[u8], value: &[u8]) -> bool {
     field.first() == Some(&DECISION) || value.starts_with(&[VERSION_ACROSS, LockMode::Exclusive as u8])
+}
+
+/// The key whose lock an op changes, and whether another shard's attempt then has it for a write.
+pub fn lock_across_shards(op: &Op) -> Option<(&[u8], bool)> {
+    let (at, is_locked) = match op {
+        Op::Put { at, value, .. } => (at, outlives_restore(&at.field, value)),
+        Op::Remove { at, .. } => (at, false),
+        _ => return None,
+    };
+    at.field.strip_prefix(&[WHOLE_KEY]).filter(|_| KeyClass::of(&at.key) == KeyClass::Locks).map(|key| (key, is_locked))
 }
 
 fn version(is_across: bool) -> u8 {

@@ -1,5 +1,5 @@
 //! Keyspace notifications: messages about keys that have changed. Each node makes its own from the entries that it
-//! applies, so no message crosses a link.
+//! applies, so a message crosses a link only between shards.
 
 mod names;
 
@@ -23,6 +23,22 @@ type Name = (u8, &'static str);
 pub struct Event {
     key: Bytes,
     name: Name,
+}
+
+/// The letter of an event's class.
+fn class_of(event: &[u8]) -> u8 {
+    match event {
+        b"expired" => b'x',
+        b"evicted" => b'e',
+        b"new" => b'n',
+        b"set" | b"setbit" | b"setrange" | b"append" | b"pfadd" | b"incrby" | b"incrbyfloat" => b'$',
+        b"sortstore" | [b'l', ..] | [b'r', b'p', ..] => b'l',
+        [b'j', ..] => b'd',
+        [b'x', ..] => b't',
+        [b'g', ..] => b'z',
+        [letter @ (b'h' | b's' | b'z'), ..] => *letter,
+        _ => b'g',
+    }
 }
 
 impl Event {
@@ -79,6 +95,28 @@ impl Notices {
         self.0 & (ALL | NEW_KEYS) > 0 && self.0 & !(ALL | NEW_KEYS) > 0
     }
 
+    /// The changes that either setting tells.
+    pub fn union(self, other: Notices) -> Notices {
+        Notices(self.0 | other.0)
+    }
+
+    /// Whether this setting tells a message that was made for a wider one.
+    pub fn tells(self, message: &Message) -> bool {
+        let (letter, event) = match message.channel.strip_prefix(b"__keyevent@") {
+            Some(rest) => (b'E', rest.rsplit(|byte| *byte == b':').next().unwrap_or_default()),
+            None => (b'K', &message.payload[..]),
+        };
+        self.has(letter) && self.has(class_of(event))
+    }
+
+    /// Whether a region may store the key that a notification names.
+    pub fn may_reach(tables: &lc_policy::Tables, region: &str, message: &Message) -> bool {
+        let mut parts = message.channel.splitn(2, |byte| *byte == b':');
+        let (prefix, rest) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+        let key = if prefix.starts_with(b"__keyevent@") { &message.payload[..] } else { rest };
+        tables.may_hold(region, &crate::shard_route::stored_in(message.database, key))
+    }
+
     /// Whether `expired` events are sent.
     pub fn tell_expired(self) -> bool {
         self.tell_anything() && self.has(EXPIRED.0)
@@ -132,6 +170,7 @@ impl Notices {
         if !self.has(letter) || !KeyClass::of(key).is_notified() {
             return;
         }
+        debug_assert_eq!(class_of(event.as_bytes()), letter, "{event}");
         let number = number_of(key);
         let key = Bytes::copy_from_slice(&client_key(&key[prefix(number).len()..]));
         let mut add = |channel: Vec<u8>, payload| {

@@ -10,7 +10,7 @@
 //! ```
 
 use bytes::Bytes;
-use lc_crdt::{EvictionMarker, FieldTimer, Kind, Op};
+use lc_crdt::{Kind, Op};
 
 use crate::{bits, field_expiry, hyperloglog, json};
 
@@ -53,7 +53,8 @@ pub fn is_bookkeeping(op: &Op) -> bool {
         Op::Remove { at, .. } => at.kind.combines_values() || crate::CopyMarker::of(op).is_some(),
         Op::RemoveSpan { kind, .. } => kind.combines_values(),
         Op::Collapse { value, .. } => value.is_empty(),
-        Op::Expire { at_ms, .. } => FieldTimer::decode(*at_ms).is_some() || EvictionMarker::is_changed_by(op),
+        // Field timers and the markers of a key have times above every expiry.
+        Op::Expire { at_ms, .. } => at_ms.is_some_and(|at_ms| i64::try_from(at_ms).is_err()),
         _ => false,
     }
 }

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_crdt::{
-    Address, Cell, EvictionMarker, FieldTimer, Head, Kind, Op, RowError, element_of, element_prefix, past,
-    place_of_late,
+    Address, CarriedExpiry, Cell, EvictionMarker, FieldTimer, Head, Kind, Op, RowError, element_of, element_prefix,
+    past, place_of_late,
 };
 use lc_policy::{KeyClass, slot_of};
 
@@ -140,6 +140,7 @@ pub fn changes(view: &View<'_>, executed: &[Op]) -> Result<Piece, Error> {
             Op::Put { at, .. } if at.kind == Kind::Group && streams::is_cursor(&at.field) => continue,
             Op::Put { resets, .. } | Op::Collapse { resets, .. } | Op::Remove { resets, .. } => resets.clear(),
             Op::Delete { resets, .. } => resets.clear(),
+            Op::Expire { at_ms, .. } if CarriedExpiry::decode(*at_ms).is_some() => continue,
             Op::Expire { .. } | Op::RemoveSpan { .. } => {}
             Op::Add { at, .. } | Op::PutOver { at, .. } => {
                 computed.insert(at.clone());

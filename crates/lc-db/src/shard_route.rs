@@ -130,7 +130,7 @@ impl<'a> KeyGroup<'a> {
     }
 }
 
-fn stored_in(database: u8, key: &[u8]) -> Vec<u8> {
+pub(crate) fn stored_in(database: u8, key: &[u8]) -> Vec<u8> {
     [databases::prefix(database), &*lc_policy::stored_key(key)].concat()
 }
 
@@ -153,15 +153,34 @@ pub(crate) fn owned(words: Args<'_>) -> Words {
     words.iter().map(|word| Bytes::copy_from_slice(word)).collect()
 }
 
+/// A command and its arguments, without any `WITH` before it.
+pub(crate) fn inner_command<'a>(mut words: Args<'a>) -> Result<(&'static Command, Args<'a>), Error> {
+    while words.first().is_some_and(|name| is(name, "with")) {
+        words = command_of(&words[1..])?;
+    }
+    let (name, args) = words.split_first().ok_or(Error::Syntax)?;
+    Ok((find(name).ok_or(Error::Syntax)?, args))
+}
+
+/// Whether the placements let a client in one of two regions have a command executed in the other.
+pub fn may_run_in_either(tables: &Tables, regions: [&str; 2], database: u8, words: &Words) -> bool {
+    let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+    let Ok((command, args)) = inner_command(&words) else { return tables.hold_same(regions) };
+    let keys = crate::commands::keys_of(command, args);
+    let is_held = |key: &&[u8]| regions.iter().all(|region| tables.may_hold(region, &stored_in(database, key)));
+    let names_all_keys = match command.name {
+        "multi" | "exec" | "receipt" => true,
+        "sort" | "sort_ro" => false,
+        _ => !keys.is_empty() && command.group != crate::Group::Scripts,
+    };
+    keys.iter().all(is_held) && (names_all_keys || tables.hold_same(regions))
+}
+
 impl ShardRoute {
     /// The route of a valid command outside a transaction. `slot` is that of a key in another shard.
     pub(crate) fn of(words: Args<'_>, slot: u16, database: u8) -> Result<ShardRoute, Error> {
-        let mut inner = words;
-        while inner.first().is_some_and(|name| is(name, "with")) {
-            inner = command_of(&inner[1..])?;
-        }
-        let (name, args) = inner.split_first().ok_or(Error::Syntax)?;
-        let (command, head) = (find(name).ok_or(Error::Syntax)?, words.len() - args.len());
+        let (command, args) = inner_command(words)?;
+        let head = words.len() - args.len();
         let writes = command.run.writes();
         if command.name == "scan" {
             return Scan::of(owned(words), head, database).map(ShardRoute::Scan);

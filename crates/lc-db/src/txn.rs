@@ -21,6 +21,7 @@ use crate::view::text_of;
 use crate::{AttemptId, Bounds, Capacity, Error, Lookups, Message, Reply, View};
 
 mod across;
+mod carried_expiry;
 mod dry_run;
 mod events;
 mod eviction;
@@ -74,6 +75,8 @@ pub struct Txn<'a> {
     has_write_rules: bool,
     /// The global copy whose type this entry has set last.
     typed_copy: Option<Bytes>,
+    /// The key with an expiry that the next op may write a part of.
+    expiring_key: Option<Bytes>,
     /// Set while keyspace notifications are enabled.
     events: Option<Box<events::Events>>,
     quotas: Option<&'a QuotaContext>,
@@ -121,6 +124,7 @@ impl<'a> Txn<'a> {
             key_uses: None,
             has_write_rules: false,
             typed_copy: None,
+            expiring_key: None,
             events: None,
             quotas: None,
         }
@@ -604,8 +608,9 @@ impl<'a> Txn<'a> {
         }
         let mut resets = Vec::new();
         for key in keys {
-            self.check_may_discard(&key, &self.view().stored_head(&key)?.unwrap_or_default())?;
-            self.collect_resets(&key, &mut resets)?;
+            let head = self.view().stored_head(&key)?.unwrap_or_default();
+            self.check_may_discard(&key, &head)?;
+            self.collect_resets(&key, &head, &mut resets)?;
         }
         self.emit(Op::Clear { resets })
     }
@@ -624,6 +629,7 @@ impl<'a> Txn<'a> {
             self.emit_delete(key)?;
             return Ok(StoredHead::read(self.rows, key)?);
         }
+        self.note_expiry(key, &stored.head);
         Ok(stored)
     }
 
@@ -706,15 +712,15 @@ impl<'a> Txn<'a> {
     }
 
     fn emit_delete(&mut self, key: &[u8]) -> Result<(), Error> {
-        let mut resets = Vec::new();
-        self.collect_resets(key, &mut resets)?;
-        self.emit(Op::Delete { key: Bytes::copy_from_slice(key), resets })
+        let (head, mut resets) = (View::new(self.rows, 0, 0).stored_head(key)?.unwrap_or_default(), Vec::new());
+        self.collect_resets(key, &head, &mut resets)?;
+        self.emit(Op::Delete { key: Bytes::copy_from_slice(key), resets })?;
+        self.note_expiry(key, &head);
+        Ok(())
     }
 
     /// All increments under a key, expired or not.
-    fn collect_resets(&self, key: &[u8], resets: &mut Vec<ElementReset>) -> Result<(), Error> {
-        let always = View::new(self.rows, 0, 0);
-        let Some(head) = always.stored_head(key)? else { return Ok(()) };
+    fn collect_resets(&self, key: &[u8], head: &Head, resets: &mut Vec<ElementReset>) -> Result<(), Error> {
         push_resets(resets, &Address::string(Bytes::copy_from_slice(key)), head.string.resets());
         for kind in [Kind::Hash, Kind::Sorted, Kind::Json] {
             if head.length(kind) > 0 && self.rows.may_have_increments(key, kind) {
@@ -741,6 +747,11 @@ impl<'a> Txn<'a> {
 
     /// Adds an op to the entry, after it has changed the rows.
     fn record(&mut self, op: Op) -> Result<(), Error> {
+        if self.expiring_key.is_some() { self.record_with_expiry(op) } else { self.push_op(op) }
+    }
+
+    #[inline]
+    fn push_op(&mut self, op: Op) -> Result<(), Error> {
         if self.has_write_rules {
             return self.push_under_rules(&op);
         }

@@ -136,6 +136,11 @@ impl<'a> View<'a> {
         View { tables: tables.affect_views().then_some(tables), ..self }
     }
 
+    /// See [`lc_policy::SlotMoves::arrival_of`].
+    pub(crate) fn arrival_of(&self, key: &[u8]) -> u64 {
+        self.tables.map_or(0, |tables| tables.slot_moves().arrival_of(key))
+    }
+
     /// The same view, with this budget for gathered data.
     pub fn within<'b>(&'b self, capacity: &'b Capacity) -> View<'b> {
         View { capacity: Some(capacity), ..self.leaving_out(self.unlisted) }

@@ -105,6 +105,10 @@ pub(crate) fn accept_relayed(behind: &Arc<Behind>) {
         Box::pin(async move {
             let route = api.routes().find(|route| route.path == request.route && route.verb.name() == request.method);
             let response = match (route, behind, relayed(request)) {
+                // These include invitations, with which any node could obtain a certificate.
+                (Some(route), ..) if matches!(route.scope, Scope::Direct) => {
+                    Problem::invalid("this request cannot be relayed; send it to a node of its shard").into_response()
+                }
                 (Some(route), Some(behind), Some(request)) => handle(route, behind, request).await,
                 _ => {
                     Problem::unavailable("this shard is stopping, or runs a release without that route").into_response()

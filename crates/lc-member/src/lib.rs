@@ -58,7 +58,7 @@ pub use member::{
     AheadStamp, AheadStamps, BackupMoment, Collapse, Conflicts, Counters, Delivered, Differences, DiskRepairView,
     DiskSpace, Divergence, Elsewhere, FailoverStep, Health, JournalView, Kept, Member, PeerClock, PoppedTwice,
     Redaction, Repair, RepairRefused, RepairState, Restoring, Settled, Snapshot, SqlRemains, StateTransferView, Ticket,
-    Traced, Traffic, Unreplicated, UnreplicatedRequest, UnreplicatedSearch, UnreplicatedTable, frozen_rows,
+    Traced, Traffic, Unreplicated, UnreplicatedRequest, UnreplicatedSearch, UnreplicatedTable, frozen_rows, retire,
 };
 pub use outgoing::{Label, Outgoing, Withheld};
 pub use outline::{Outline, Outlines};

@@ -163,6 +163,12 @@ struct Upkeep {
     evicted_ms: u64,
 }
 
+/// Makes a removed node refuse its clients' reads and all writes. It can still be backed up.
+pub fn retire(member: &mut Member, why: String) {
+    member.health.refuse_writes(why);
+    member.health.is_removed = true;
+}
+
 impl Member {
     /// Opens a data directory: takes its rows as they stand, and applies what the journal has beyond them.
     pub fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store>) -> Result<Member, Error> {
@@ -213,6 +219,10 @@ impl Member {
         self.placements_changed(&before);
         self.follow_split(&before);
         slot_moves::follow_tables(self, &before);
+        if self.tables.version != before.version && !self.tables.restricted().is_empty() {
+            // The keys of a blocked command may have left this region, or that of its client.
+            split::rerun_waiting_commands(self);
+        }
         self.update_guards(&before);
         self.fail_discarded();
         self.skip_discarded_seqs();

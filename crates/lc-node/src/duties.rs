@@ -76,7 +76,9 @@ fn is_admitted(node: &Node, change: &Change) -> bool {
         Change::Fence { .. } | Change::Promotion(_) | Change::Reopen { .. } => !is_leader_lost(node),
         Change::SlotMove(MoveStep::Report(report)) if report.phase == MovePhase::Committed => {
             let running = catalogue.slot_moves().running.as_ref();
-            running.is_some_and(|it| it.is_committed() && crate::archive::is_archived(node, it.at_ms)) && has_place()
+            running.is_some_and(|it| {
+                it.is_committed() && (it.skips_archives || crate::archive::is_archived(node, it.at_ms))
+            }) && has_place()
         }
         Change::Split(SplitChange::CallOff { .. }) => true,
         Change::SlotMove(_) | Change::Split(_) => has_place(),

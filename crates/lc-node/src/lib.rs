@@ -44,7 +44,7 @@ pub use lc_member::backup;
 pub use monitoring::measures::{CommandCounts, Commands, TableTraffic, linked_during_restore};
 pub use monitoring::memory::MemoryStatus;
 pub use monitoring::metrics::{Alert, Metric, Sample, SampleKind, Section, Severity, all as metrics};
-pub use monitoring::status::{PeerStatus, RepairStatus, Status};
+pub use monitoring::status::{PeerStatus, RepairStatus, Status, write_obstacle};
 pub use monitoring::traces::{Span, TraceConfig};
 pub use node::{Node, check_data_owner};
 pub use peers::peer_queries::{Monitor, PeerResponse};
@@ -58,7 +58,7 @@ pub use restored::{Draft, Restored, Target, discard_draft};
 pub use routing::Locator;
 pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,
-    growth,
+    growth, lasting_map_flaw,
 };
 pub use sql::{NOTE_OF_SQL, SqlNode};
 pub use storage::archive;

@@ -21,9 +21,11 @@ mod listener;
 mod map;
 pub(crate) mod member_frames;
 mod messages;
+pub(crate) mod notices;
 mod requests;
 mod slot_moves;
 mod sql;
+mod stand_ins;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -34,8 +36,8 @@ use lc_net::Address;
 pub use lc_policy::{Shard, SlotRange, SlotSet};
 use parking_lot::{Mutex, RwLock};
 
-pub use self::discovery::erasure_obstacle;
 pub(crate) use self::discovery::shard_outage;
+pub use self::discovery::{erasure_obstacle, lasting_map_flaw};
 pub use admin::{AdminHandler, AdminRequest, AdminResponse, ShardProblem};
 pub(crate) use forwarder::Forwarder;
 pub(crate) use founding::check_records;
@@ -69,6 +71,9 @@ pub(crate) struct Shards {
     messages: messages::Relay,
     outbox: member_frames::Outbox,
     subscriptions: invalidations::Subscriptions,
+    pub(crate) notices: notices::Relay,
+    /// The last slow measurement of the slots' sizes.
+    weighing: growth::weights::Weighing,
     admin_handler: OnceLock<AdminHandler>,
     sql_acceptor: sql::Acceptor,
     /// The section `[archive]` of the configuration, and whether it has a SQL listener.

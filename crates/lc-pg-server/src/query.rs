@@ -112,6 +112,7 @@ impl lc_pg::Server for Authenticated {
     }
 
     fn open(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)> {
-        sign_in::open(&self.server, startup, self.is_operator, None, Client::Http(self.is_gone.clone()))
+        let place = (self.server.region(), None);
+        sign_in::open(&self.server, startup, self.is_operator, place, Client::Http(self.is_gone.clone()))
     }
 }

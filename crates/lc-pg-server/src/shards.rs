@@ -39,6 +39,9 @@ enum Request {
         is_operator: bool,
         #[serde(default, skip_serializing_if = "Option::is_none")]
         addresses: Option<Addresses>,
+        /// The client's region. Earlier releases connect only within their own.
+        #[serde(default)]
+        region: Option<String>,
     },
     Cancel {
         pid: u32,
@@ -76,7 +79,8 @@ pub(crate) fn connect(
 ) -> Result<Option<UnixStream>> {
     let Some(shard) = owner(server, &startup.database)? else { return Ok(None) };
     let Startup { user, database, settings, .. } = startup.clone();
-    ask(server, shard, &Request::Connect { user, database, settings, is_operator, addresses })
+    let region = Some(server.region().to_owned());
+    ask(server, shard, &Request::Connect { user, database, settings, is_operator, addresses, region })
         .map(|((), stream)| Some(stream))
 }
 
@@ -137,7 +141,11 @@ fn ask<T: DeserializeOwned>(server: &SqlServer, shard: u16, request: &Request) -
         Request::Change { .. } => (None, SqlState::STATEMENT_COMPLETION_UNKNOWN),
         _ => (Some(2 * peers::TIMEOUT), SqlState::CANNOT_CONNECT_NOW),
     };
-    let opened = server.runtime.block_on(server.node.open_stream(shard));
+    let database = match request {
+        Request::Connect { database, .. } | Request::Slowest { database } => Some(database.as_str()),
+        Request::Cancel { .. } | Request::Databases | Request::Change { .. } => None,
+    };
+    let opened = server.runtime.block_on(server.node.open_stream(shard, database));
     let stream = opened.map_err(|error| failed(SqlState::CANNOT_CONNECT_NOW, error))?;
     match write(&stream, request)
         .and_then(|()| read::<Answer<T>>(&stream, timeout))
@@ -163,13 +171,13 @@ pub(crate) fn accept(server: &Arc<SqlServer>, stream: UnixStream) {
 
 fn serve(server: &Arc<SqlServer>, stream: UnixStream) -> io::Result<()> {
     match read(&stream, Some(peers::TIMEOUT))? {
-        Request::Connect { user, database, settings, is_operator, addresses } => {
+        Request::Connect { user, database, settings, is_operator, addresses, region } => {
             if let Err(error) = check_owner(server, &database) {
                 return answer::<()>(&stream, Err(error));
             }
             answer(&stream, Ok(()))?;
             let socket = Socket::of_shard(stream)?;
-            let mut sign_in = SignIn { is_operator, addresses, ..SignIn::new(server, &socket, false) };
+            let mut sign_in = SignIn { is_operator, addresses, region, ..SignIn::new(server, &socket, false) };
             let startup = Startup { user, database, settings, is_encrypted: true };
             lc_pg::serve_authenticated(&mut ClientStream::new(socket, None), &mut sign_in, startup);
             Ok(())

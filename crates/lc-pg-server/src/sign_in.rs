@@ -30,6 +30,8 @@ pub(crate) struct SignIn {
     /// Set for a query that the HTTP API of another shard has passed on.
     pub is_operator: bool,
     pub addresses: Option<Addresses>,
+    /// The client's region, if a node of another shard has named it.
+    pub region: Option<String>,
     /// The stream to the shard that serves the client, if that is another one.
     pub shard: Option<UnixStream>,
 }
@@ -50,7 +52,7 @@ impl NodePassword {
 impl SignIn {
     pub fn new(server: &Arc<SqlServer>, socket: &Socket, needs_tls: bool) -> SignIn {
         let (server, socket, addresses) = (server.clone(), socket.clone(), socket.addresses());
-        SignIn { server, socket, needs_tls, is_operator: false, addresses, shard: None }
+        SignIn { server, socket, needs_tls, is_operator: false, addresses, region: None, shard: None }
     }
 
     /// While some users lack verifiers, half of all unknown names seem to lack them too.
@@ -123,7 +125,8 @@ impl lc_pg::Server for SignIn {
 
     fn open(&mut self, startup: Startup) -> Result<(Session, Box<dyn Router>)> {
         self.socket.set_signed_in();
-        open(&self.server, startup, self.is_operator, self.addresses, Client::Own(self.socket.clone()))
+        let place = (self.region.as_deref().unwrap_or(self.server.region()), self.addresses);
+        open(&self.server, startup, self.is_operator, place, Client::Own(self.socket.clone()))
     }
 }
 
@@ -132,10 +135,10 @@ pub(crate) fn open(
     server: &Arc<SqlServer>,
     Startup { user, database, settings, .. }: Startup,
     is_operator: bool,
-    addresses: Option<Addresses>,
+    (region, addresses): (&str, Option<Addresses>),
     client: Client,
 ) -> Result<(Session, Box<dyn Router>)> {
-    let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
+    let (pid, region) = (server.sessions.next_pid(server.node_id()), region.to_owned());
     let identity = Identity { user, database, oid: 0, pid, region, settings, is_operator, addresses };
     if !crate::access::may_connect(server, &identity) {
         server.node.0.audit_refusal(&identity.user, ACTION, "NOPERM");

@@ -27,6 +27,9 @@ pub struct SlotMoves {
     pub splits: BTreeMap<u64, (LastEntries, SlotSet)>,
     /// The SQL databases of other shards whose entries may still be in this shard's journals.
     pub departed: BTreeMap<String, DepartedDatabase>,
+    /// The slots that moves have brought here, by the moves' epochs. From level 15 on.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub arrivals: Vec<(u64, SlotSet)>,
 }
 
 /// Who may see the old entries of a database that a split or a move has taken away.
@@ -73,6 +76,9 @@ pub struct SlotMove {
     pub at_ms: u64,
     /// `None` until this shard knows it.
     pub outcome: Option<MoveOutcome>,
+    /// Whether an operator has ended the wait for the archives to cover the commit. From level 15 on.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skips_archives: bool,
 }
 
 /// The phases of a move, in their order. Each shard skips those of the other.
@@ -135,7 +141,7 @@ pub enum MoveStep {
     Report(MoveReport),
     /// The record of another shard, with that shard's number.
     Heard(u16, Box<SlotMove>),
-    /// Aborts a move, if this shard still may.
+    /// Aborts a move, if this shard still may. After the commit it sets [`SlotMove::skips_archives`].
     Abort {
         /// The move.
         id: u64,
@@ -180,6 +186,12 @@ impl SlotMoves {
     /// Whether the shard has never taken part in a move, and has lost no database.
     pub fn is_empty(&self) -> bool {
         *self == SlotMoves::default()
+    }
+
+    /// The epoch of the move that has brought a key here; 0 if none has. The key's dots are this shard's since then.
+    pub fn arrival_of(&self, key: &[u8]) -> u64 {
+        let has_key = |(_, slots): &&(u64, SlotSet)| slot_of(key).is_some_and(|slot| slots.contains(slot));
+        self.arrivals.iter().find(has_key).map_or(0, |(epoch, _)| *epoch)
     }
 
     /// The id for a move that is requested now.
@@ -247,6 +259,9 @@ impl SlotMove {
     /// The default of [`SlotMove::pause_ms_max`]. Waiting commands outlast it.
     pub const PAUSE_MS_DEFAULT: u64 = 4000;
 
+    /// The reason of an operator's [`MoveStep::Abort`].
+    pub const CANCELLED: &str = "an operator has aborted the move";
+
     /// Whether a key is in one of the slots.
     pub fn has(&self, key: &[u8]) -> bool {
         slot_of(key).is_some_and(|slot| self.slots.contains(slot))
@@ -255,6 +270,11 @@ impl SlotMove {
     /// Whether the target has got the slots.
     pub fn is_committed(&self) -> bool {
         self.outcome == Some(MoveOutcome::Committed)
+    }
+
+    /// Whether this shard may store records of the slots without owning them.
+    pub fn has_second_copy(&self) -> bool {
+        self.is_source == self.is_committed()
     }
 
     /// Whether this shard knows that the move is not committed, and can keep it so.

@@ -552,6 +552,11 @@ impl Tables {
         self.restricted.iter().all(|table| !table.receives(region) || table.is_held_in(from))
     }
 
+    /// Whether two regions store the same tables.
+    pub fn hold_same(&self, [one, other]: [&str; 2]) -> bool {
+        self.restricted.iter().all(|table| table.is_held_in(one) == table.is_held_in(other))
+    }
+
     /// Whether `from` can send `region` records in place of entries under the current placements, under the targets,
     /// and after the change being prepared. Only then may journals drop those entries.
     pub fn stays_refillable(&self, from: &str, region: &str) -> bool {

@@ -18,6 +18,7 @@ impl Connect for Clients {
             address: ends.address.to_string(),
             local_address: ends.local_address,
             descriptor: Some(ends.descriptor),
+            is_of_cluster_listener: self.1 == lc_db::ClientKind::Cluster,
         });
         NodeClient { connection, kind: self.1 }
     }

@@ -85,7 +85,9 @@ pub enum Kind {
     Conflicts,
     /// A table's merge function fails.
     MergeFunction,
-    /// A SQL index cannot be rebuilt after a change of the rules that it depends on.
+    /// An erasure has long been deleting its keys.
+    Erasure,
+    /// A SQL index cannot be rebuilt.
     InvalidIndex,
     /// A SQL database survives less than the cluster allows.
     SqlDurability,
@@ -167,6 +169,7 @@ impl Kind {
             Kind::Clients => "clients",
             Kind::Conflicts => "conflicts",
             Kind::MergeFunction => "merge-function",
+            Kind::Erasure => "erasure",
             Kind::InvalidIndex => "invalid-index",
             Kind::SqlDurability => "sql-durability",
             Kind::SqlLockWait => "sql-lock-wait",

@@ -70,6 +70,8 @@ pub struct Reading {
     pub popped_twice: Vec<PoppedTwice>,
     /// Tables whose merge function has failed, each with how it last failed and when, Unix ms.
     pub merge_failures: Vec<(String, &'static str, u64)>,
+    /// The age of the oldest erasure that has yet to delete its keys, ms.
+    pub deleting_ms: u64,
     /// SQL indexes that cannot be rebuilt: the database, the index and the cause.
     pub invalid_indexes: Vec<(String, String, String)>,
     /// SQL databases.

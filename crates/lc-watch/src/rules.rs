@@ -56,6 +56,7 @@ pub(crate) fn findings(reading: &Reading, lately: Share) -> Vec<Finding> {
     found.extend(budgets(reading));
     found.extend(popped_twice(reading));
     found.extend(merge_failures(reading));
+    found.extend(stalled_erasure(reading));
     found.extend(invalid_indexes(reading).chain(reading.databases.iter().flat_map(sql::findings)));
     if !reading.has_leader {
         let text =
@@ -254,6 +255,13 @@ fn merge_failures(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
         let action = "`lightcone table alter TABLE --merge-file FILE --dry-run` shows the keys and the errors";
         Finding::new(Kind::MergeFunction, Severity::Warning, table, text, action)
     })
+}
+
+fn stalled_erasure(reading: &Reading) -> Option<Finding> {
+    let minutes = Some(reading.deleting_ms / 60_000).filter(|minutes| *minutes >= 10)?;
+    let text = format!("an erasure has not deleted its keys after {minutes} minutes, and they accept no writes");
+    let action = "`lightcone erase status` names the nodes that it waits for, and why";
+    Some(Finding::new(Kind::Erasure, Severity::Warning, "", text, action))
 }
 
 fn invalid_indexes(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {

@@ -49,6 +49,16 @@ def kill(run: Run) -> None:
     node.kill()
     run.faults.callback(node.start)
     expect_loss_alarm(run, node)
+    write_through_another_shard(run, node)
+
+
+def write_through_another_shard(run: Run, lost: Server) -> None:
+    """The region still serves the shard of a lost node, as long as the shard has its majority."""
+    entrances = [node for node in run.cluster.select(lost.region) if node.shard != lost.shard]
+    if entrances and len(peers(run, lost)) >= 2 and run.cluster.is_upgraded and not run.cluster.cut:
+        key = f"forwarded:{run.cluster.tag_in(lost.shard)}:{next(run.numbers)}"
+        run.execute(run.random.choice(entrances), ("SET", key, lost.name))
+        run.faults.callback(run.model.records.__setitem__, key, Record(("GET", key), lost.name))
 
 
 @step(when=lambda run: len(run.cluster.nodes) > len(run.cluster.shards), before_upgrade=True)

@@ -128,7 +128,7 @@ pub(super) static ROUTES: &[Route] = &[
         path: "/v1/nodes/{node}/certificates",
         group: Group::Regions,
         right: Needs::Right(Right::Admin),
-        scope: Scope::Node,
+        scope: Scope::Cluster,
         summary: "Signs a new certificate for a node of the cluster. `lightcone certificate renew` uses this route.",
         query: &[],
         headers: &[],
@@ -263,6 +263,9 @@ async fn renew_node(asked: &mut Asked) -> Result<Response, Problem> {
 }
 
 async fn certify(asked: &mut Asked) -> Result<Response, Problem> {
+    if asked.relayed.is_some() {
+        return Err(Problem::new(Kind::NOT_OFFERED, "a certificate is not signed for a request that a node relays"));
+    }
     let id = node_id(asked)?;
     let body: Value = asked.order_json().await?;
     change(asked, StatusCode::OK, async move |node| node.certify(id, &body).await).await

@@ -22,6 +22,8 @@ pub(super) struct Premises {
     tables_version: Option<u64>,
     databases: BTreeMap<String, Database>,
     failover_version: u64,
+    /// The erasures whose keys accept no writes.
+    fenced: BTreeSet<u64>,
 }
 
 impl Catalogue {
@@ -47,6 +49,9 @@ impl Catalogue {
             MoveStep::Abort { id, why } => {
                 if let Some(ours) = self.slot_moves.running.take_if(|it| it.id == *id && it.may_abort()) {
                     self.abort(ours, why);
+                } else if self.level() >= Level::APPLICATIONS && why == SlotMove::CANCELLED {
+                    let is_committed = |it: &&mut SlotMove| it.id == *id && it.is_committed();
+                    self.slot_moves.running.iter_mut().filter(is_committed).for_each(|it| it.skips_archives = true);
                 }
             }
         }
@@ -59,7 +64,9 @@ impl Catalogue {
     /// The change would miss the second copy of the moving records.
     pub(super) fn move_premises(&self, change: &Change) -> Result<Option<Premises>, Refused> {
         let Some(running) = &self.slot_moves.running else { return Ok(None) };
-        if matches!(change, Change::Erasure(ErasureChange::Begin { .. } | ErasureChange::PurgeNarrowed { .. })) {
+        let erases =
+            matches!(change, Change::Erasure(ErasureChange::Begin { .. } | ErasureChange::PurgeNarrowed { .. }));
+        if erases && self.level() < Level::APPLICATIONS {
             return Err(refused(format!("slots {} are moving; nothing was erased, retry afterwards", running.slots)));
         }
         Ok(Some(self.premises()))
@@ -92,7 +99,7 @@ impl Catalogue {
         if before.failover_version != after.failover_version {
             return self.abort(ours, "a primary has failed");
         }
-        self.abort(ours, "a table was changed");
+        self.abort(ours, if before.fenced == after.fenced { "a table was changed" } else { "an erasure has begun" });
     }
 
     /// After the loss of a majority, the lost nodes may have ended the phase that this copy shows.
@@ -134,6 +141,7 @@ impl Catalogue {
             tables_version: self.tables.values().map(|table| table.latest().catalogue_version).max(),
             databases: self.databases.clone(),
             failover_version: self.primaries.taken_at,
+            fenced: self.erasures.iter().filter(|it| it.is_fenced()).map(|it| it.id).collect(),
         }
     }
 
@@ -286,12 +294,18 @@ impl Catalogue {
     }
 
     fn set_owned(&mut self, ours: &SlotMove, is_owned: bool) {
+        let has_arrivals = self.level() >= Level::APPLICATIONS;
         let Some(own) = self.sharding.as_mut().map(|sharding| &mut sharding.shard) else { return };
         let slots = if is_owned { own.slots.union(&ours.slots) } else { own.slots.without(&ours.slots) };
         if std::mem::replace(&mut own.slots, slots.clone()) == slots {
             return;
         }
         let moves = &mut self.slot_moves;
+        if has_arrivals {
+            moves.arrivals.iter_mut().for_each(|(_, slots)| *slots = slots.without(&ours.slots));
+            moves.arrivals.retain(|(_, slots)| !slots.is_empty());
+            moves.arrivals.extend(is_owned.then(|| (ours.epoch, ours.slots.clone())));
+        }
         moves.history.drain(..moves.history.len().saturating_sub(SlotMoves::HISTORY_MAX - 1));
         moves.history.push((ours.at_ms, slots));
         if is_owned {

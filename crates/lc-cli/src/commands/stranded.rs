@@ -161,7 +161,8 @@ async fn settle(
                 json!({ "id": id, "table": table, "replayed": 0, "left_out": left_out, "held_back": obstacle })
             }
             (StrandedAction::Replay { over, .. }, None) => {
-                endpoint.ask("POST", &format!("{path}/replay"), Some(&json!({ "over": over })), &[]).await?.json()?
+                let body = json!({ "over": over, "in_order": wanted.is_empty() });
+                endpoint.ask("POST", &format!("{path}/replay"), Some(&body), &[]).await?.json()?
             }
             _ => endpoint.ask("DELETE", &path, None, &[]).await?.json()?,
         };

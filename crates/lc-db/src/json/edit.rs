@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use lc_core::limits::{COPY_BYTES_MAX, FIELD_BYTES_MAX};
-use lc_core::{Dot, Hlc};
-use lc_crdt::document::{Role, Shape, Stored, is_integer, number_text, visible};
+use lc_core::{Dot, Hlc, Level};
+use lc_crdt::document::{Role, SHARED, Shape, Stored, is_integer, number_text, visible, winner};
 use lc_crdt::{Added, Address, Cell, Count, Kind, Merge, Number, Op, Reset};
 
 use super::text::{Json, quoted, too_deep};
@@ -24,6 +24,7 @@ pub(crate) struct Writer {
     /// The number of ops that the entry has already.
     pub ops: usize,
     pub value_bytes_max: usize,
+    pub level: Level,
 }
 
 /// A plan. Its reads do not see its own changes, so a value must not be changed twice, nor inside a replaced one.
@@ -40,12 +41,31 @@ pub(crate) struct Edit<'a> {
     reused_bytes: usize,
     /// The values that are replaced or removed.
     freed: Vec<Rc<Item>>,
+    /// Whether new objects merge with those that other regions create at the same path.
+    shares_objects: bool,
 }
 
 impl<'a> Edit<'a> {
     pub(crate) fn new(document: &'a Document<'a>, writer: Writer) -> Edit<'a> {
         let (key, ops, enclosing, freed) = (Bytes::copy_from_slice(document.key), vec![], BTreeSet::new(), vec![]);
-        Edit { document, writer, key, ops, op_bytes: 0, enclosing, written_bytes: 0, reused_bytes: 0, freed }
+        let (op_bytes, written_bytes, reused_bytes) = (0, 0, 0);
+        Edit {
+            document,
+            writer,
+            key,
+            ops,
+            op_bytes,
+            enclosing,
+            written_bytes,
+            reused_bytes,
+            freed,
+            shares_objects: false,
+        }
+    }
+
+    /// Makes the following values those of a merge patch, whose objects name only the members to change.
+    pub(crate) fn begin_patch(&mut self) {
+        self.shares_objects = self.writer.level >= Level::APPLICATIONS;
     }
 
     /// The ops that write a document under an empty key. The root's op is the last one.
@@ -150,11 +170,18 @@ impl<'a> Edit<'a> {
                 if is_exact { number.exact().plus(amount) } else { Number::Float(number.as_f64() + amount.as_f64()) };
             return self.set_number(item, sum, amount).map(Some);
         }
-        let Dot { replica, seq } = self.writer.dot;
+        let base = winner(&cell).filter(|_| self.is_atomic(item)).map(|(it, stored)| stored.restated(it.hlc));
+        let (Dot { replica, seq }, has_losers) = (self.writer.dot, cell.siblings.len() > 1);
         cell.counts.push(Count { replica, seq, total: amount, cut_seq: 0, cut_total: Number::ZERO });
         let sum = visible(&cell).map(|stored| stored.body).unwrap_or_default();
         self.count_replacement(item, sum.len());
         self.enclose(item.parent.as_deref())?;
+        if let Some(base) = base {
+            if has_losers {
+                self.remove_range(names::under(&names::generations(&prefix_of(item.parent.as_deref()), &item.step)))?;
+            }
+            self.put(item.name(), &base, Vec::new())?;
+        }
         self.push(Op::Add { at: self.at(item.name()), added })?;
         Ok(Some(Json::Scalar(sum)))
     }
@@ -178,8 +205,11 @@ impl<'a> Edit<'a> {
         resets: Vec<Reset>,
     ) -> Result<(), Error> {
         self.enclose(parent)?;
-        let (prefix, generation) = (prefix_of(parent), Bytes::from(self.new_position()));
-        let content = names::nested(&prefix, step, &generation);
+        // An element is written as a whole, also by a patch.
+        let is_shared = self.shares_objects && value.shape() == Shape::Object && !names::is_element(step);
+        let stored = Stored { role, shape: value.shape(), order, body: self.new_body(value, is_shared) };
+        let prefix = prefix_of(parent);
+        let content = names::nested(&prefix, step, stored.generation().unwrap_or_default());
         if parent.is_none() {
             let bytes = value.bytes();
             self.check_size(bytes)?;
@@ -187,20 +217,31 @@ impl<'a> Edit<'a> {
                 self.put_note(names::note(&content, names::SIZE), bytes, Vec::new())?;
             }
         }
-        self.write_content(&content, value, parent.map_or(0, |parent| parent.lineage().count()))?;
-        let body = if let Json::Scalar(text) = value { text.clone() } else { generation };
-        self.put(names::child(&prefix, step), &Stored { role, shape: value.shape(), order, body }, resets)
+        self.write_content(&content, value, parent.map_or(0, |parent| parent.lineage().count()), is_shared)?;
+        self.put(names::child(&prefix, step), &stored, resets)
     }
 
-    fn write_content(&mut self, prefix: &[u8], value: &Json, depth: usize) -> Result<(), Error> {
+    /// The text of a scalar, or a new position for a container.
+    fn new_body(&self, value: &Json, is_shared: bool) -> Bytes {
+        match value {
+            Json::Scalar(text) => text.clone(),
+            _ if is_shared => [SHARED, &self.new_position()].concat().into(),
+            _ => self.new_position().into(),
+        }
+    }
+
+    /// In a shared object another region may write the same members, so their containers need positions.
+    fn write_content(&mut self, prefix: &[u8], value: &Json, depth: usize, is_shared: bool) -> Result<(), Error> {
         // Check first: each level of the recursion keeps a copy of the prefix.
         check_name(prefix)?;
         let mut write_child = |step: &[u8], order: &[u8], child: &Json| {
-            let body = match child {
-                Json::Scalar(text) => text.clone(),
-                _ => self.write_content(&names::nested(prefix, step, b""), child, depth + 1).map(|()| Bytes::new())?,
-            };
-            let stored = Stored { role: Role::Nested, shape: child.shape(), order: order.to_vec().into(), body };
+            let (shape, shares_child) = (child.shape(), is_shared && child.shape() == Shape::Object);
+            let body =
+                if is_shared || shape == Shape::Scalar { self.new_body(child, shares_child) } else { Bytes::new() };
+            let stored = Stored { role: Role::Nested, shape, order: order.to_vec().into(), body };
+            if let Some(generation) = stored.generation() {
+                self.write_content(&names::nested(prefix, step, generation), child, depth + 1, shares_child)?;
+            }
             self.put(names::child(prefix, step), &stored, Vec::new())
         };
         match value {
@@ -224,6 +265,10 @@ impl<'a> Edit<'a> {
     fn enclose(&mut self, container: Option<&Item>) -> Result<(), Error> {
         let Some(item) = container.filter(|item| self.enclosing.insert(item.name())) else { return Ok(()) };
         self.enclose(item.parent.as_deref())?;
+        if self.is_atomic(item) {
+            // A concurrent removal takes the element's cell, and so hides the change instead of leaving it as a fragment.
+            return Ok(());
+        }
         let cell = self.document.cell(&item.name())?;
         if cell.siblings.len() > 1 {
             let all = names::under(&names::generations(&prefix_of(item.parent.as_deref()), &item.step));
@@ -232,6 +277,11 @@ impl<'a> Edit<'a> {
             self.remove_range(kept.end..all.end)?;
         }
         self.put(item.name(), &Stored { role: Role::Enclosing, ..item.stored.clone() }, cell.resets())
+    }
+
+    /// Whether an item is an array's element, which survives a removal whole or not at all.
+    fn is_atomic(&self, item: &Item) -> bool {
+        names::is_element(&item.step) && self.writer.level >= Level::APPLICATIONS
     }
 
     /// Records that the elements from this step on get other indexes.

@@ -1,6 +1,7 @@
 //! Finds the writes to a document that concurrent writes hide, for the conflict ledger, and restores them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use bytes::Bytes;
 use lc_core::Dot;
@@ -45,6 +46,9 @@ pub fn losses(rows: &dyn Rows, at: &Address, written: Option<&Sibling>) -> Resul
             hidden.add_with_content(link, sibling, &stored)?;
         }
     }
+    if names::is_element(link.step) && written.is_some() {
+        hidden.add_replaced_content(link, &cell)?;
+    }
     if hidden.writes.is_empty() {
         return Ok(Vec::new());
     }
@@ -70,7 +74,7 @@ fn hider(document: &Document<'_>, name: &[u8], is_increment: bool) -> Result<Opt
     for link in names::links(name) {
         let cell = document.cell(&names::child(link.prefix, link.step))?;
         let hides = |stored: &Stored| match link.generation {
-            Some(generation) => stored.generation().is_none_or(|other| other[..] != *generation),
+            Some(generation) => stored.generation().is_none_or(|other| other != generation),
             None => is_increment && stored.number().is_none(),
         };
         if let Some((sibling, stored)) = winner(&cell).filter(|(_, stored)| hides(stored)) {
@@ -102,26 +106,44 @@ struct Hidden<'a> {
 
 impl Hidden<'_> {
     fn add_with_content(&mut self, link: Link<'_>, sibling: &Sibling, stored: &Stored) -> Result<(), Error> {
-        let (document, mut arguments) = (self.document, Vec::new());
         if let Some(generation) = stored.generation() {
-            document.each_cell(
-                &names::under(&names::nested(link.prefix, link.step, generation)),
-                &mut |name, cell| {
-                    let Some(link) = names::last_link(name) else { return Ok(()) };
-                    self.add_increments(name, &cell);
-                    let Some((sibling, stored)) = winner(&cell) else { return Ok(()) };
-                    let Some(origin) = self.origin(link, sibling, &stored) else { return Ok(()) };
-                    if stored.role.is_argument() || stored.generation().is_some_and(|it| !it.is_empty()) {
-                        arguments.push((name.to_vec(), origin, stored));
-                    } else {
-                        self.origins.insert(link.prefix.to_vec(), origin);
-                    }
-                    Ok(())
-                },
-            )?;
+            self.add_content(&names::under(&names::nested(link.prefix, link.step, generation)))?;
         }
-        let own = self.origin(link, sibling, stored);
-        arguments.extend(own.map(|origin| (names::child(link.prefix, link.step), origin, stored.clone())));
+        let own = self.origin(link, sibling, stored).map(|origin| with_text(self.document, link, &origin, stored));
+        self.writes.extend(own.transpose()?.map(|loser| (names::child(link.prefix, link.step).into(), loser)));
+        Ok(())
+    }
+
+    /// Adds the changes inside an element that a concurrent write has replaced. They leave no value in its cell.
+    fn add_replaced_content(&mut self, link: Link<'_>, cell: &Cell) -> Result<(), Error> {
+        let values = cell.siblings.iter().filter_map(|sibling| Stored::decode(&sibling.value));
+        let current = values.filter_map(|stored| Some(names::nested(link.prefix, link.step, stored.generation()?)));
+        let mut rest = names::under(&names::generations(link.prefix, link.step));
+        for kept in current.collect::<BTreeSet<_>>().iter().map(|prefix| names::under(prefix)) {
+            self.add_content(&(std::mem::replace(&mut rest.start, kept.end)..kept.start))?;
+        }
+        self.add_content(&rest)
+    }
+
+    /// Adds the commands' arguments and the increments among these cells.
+    fn add_content(&mut self, cells: &Range<Vec<u8>>) -> Result<(), Error> {
+        let (document, mut arguments) = (self.document, Vec::new());
+        document.each_cell(cells, &mut |name, cell| {
+            let Some(link) = names::last_link(name) else { return Ok(()) };
+            self.add_increments(name, &cell);
+            let Some((sibling, stored)) = winner(&cell) else { return Ok(()) };
+            let Some(origin) = self.origin(link, sibling, &stored) else { return Ok(()) };
+            let has_position = stored.generation().is_some_and(|it| !it.is_empty());
+            if stored.role.is_argument()
+                || stored.is_restated_replacement()
+                || stored.role != Role::Nested && has_position
+            {
+                arguments.push((name.to_vec(), origin, stored));
+            } else {
+                self.origins.insert(link.prefix.to_vec(), origin);
+            }
+            Ok(())
+        })?;
         for (name, origin, stored) in arguments {
             let loser = names::last_link(&name).map(|link| with_text(document, link, &origin, &stored)).transpose()?;
             self.writes.extend(loser.map(|loser| (name.into(), loser)));
@@ -133,7 +155,11 @@ impl Hidden<'_> {
     fn origin(&mut self, link: Link<'_>, sibling: &Sibling, stored: &Stored) -> Option<Sibling> {
         let content = stored.generation().map(|generation| names::nested(link.prefix, link.step, generation));
         let of_content = content.and_then(|prefix| self.origins.remove(&prefix));
-        if stored.role == Role::Enclosing { of_content } else { Some(sibling.clone()) }
+        if stored.role == Role::Enclosing && !stored.is_restated_replacement() {
+            of_content
+        } else {
+            Some(sibling.clone())
+        }
     }
 
     /// Increments have no timestamps, and get the winner's.

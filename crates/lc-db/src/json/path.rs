@@ -55,10 +55,11 @@ impl Path<'_> {
         if text.len() > BYTES_MAX {
             return Err(Error::Raised(format!("TOOLARGE a JSON path can have at most {BYTES_MAX} bytes")));
         }
-        let invalid = || Error::caller(format!("invalid JSON path '{}'", shown(text)));
+        let invalid = || Error::caller(format!("invalid JSON path '{}'{}", shown(text), unsupported_in(text)));
         let written = std::str::from_utf8(text).map_err(|_| invalid())?;
         let (is_legacy, rooted) = match text {
-            [b'$'] | [b'$', b'.' | b'[', ..] => (false, written.to_owned()),
+            [b'$'] => (false, written.to_owned()),
+            [b'$', rest @ ..] if matches!(rest.trim_ascii_start(), [b'.' | b'[', ..]) => (false, written.to_owned()),
             [b'.'] => (true, "$".to_owned()),
             [b'.' | b'[', ..] => (true, format!("${written}")),
             _ => (true, format!("$.{written}")),
@@ -183,6 +184,14 @@ impl<'a> Dialect<'a> {
             }
         };
         Operand::Literal(Json::Scalar(text.into()))
+    }
+}
+
+/// A hint for a path with a filter, which may be valid in Redis.
+fn unsupported_in(path: &[u8]) -> &'static str {
+    match path.contains(&b'?') {
+        true => "; a filter supports no functions and no `in`, and compares only paths that select one value",
+        false => "",
     }
 }
 

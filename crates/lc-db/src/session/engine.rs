@@ -99,6 +99,10 @@ pub trait Host {
     fn unsubscribe(&self, client: u64, topic: Topic, name: &Bytes) {
         let _ = (client, topic, name);
     }
+    /// Fails on a removed node, which exchanges no messages with others.
+    fn check_is_member(&self) -> Result<(), Error> {
+        Ok(())
+    }
     /// Sends a message to all who have subscribed; returns how many there are at this node.
     fn publish(&self, message: Message) -> usize {
         let _ = message;

@@ -69,6 +69,8 @@ pub(super) struct Sharding {
     queued: Vec<Words>,
     /// Whether a command waits for an element in another shard.
     pub is_blocked: bool,
+    /// The wait of the last command, if that has ended because its slot moved.
+    pub moved_wait: Option<super::waiting::Waiting>,
     /// Counts `SESSION RESET`.
     pub resets: u64,
 }
@@ -160,8 +162,12 @@ impl Session {
         }
         let Reply::Error(Error::Moved(slot)) = reply else { return Ok(reply) };
         state.across.has_forwarded = true;
+        if self.client_kind == ClientKind::Node {
+            return Ok(reply);
+        }
+        let resumed = self.take_moved_wait(words, engine.host().now_ms());
+        let resumed = resumed.as_deref().map(super::refs);
         let route = match () {
-            () if self.client_kind == ClientKind::Node => return Ok(reply),
             () if is_named("acl") => Ok(ShardRoute::First(owned(words))),
             () if self.is_cluster_client(engine.host()) => Ok(ShardRoute::Redirect(slot)),
             () if is_named("watch") => Ok(ShardRoute::Owner(ToOwner {
@@ -174,7 +180,7 @@ impl Session {
             // Shards were enabled after the first commands were queued.
             () if is_named("exec") && Some(commands.len()) != queued => Err(Error::Moved(slot)),
             () if is_named("exec") => transaction(slot, commands, watch, self.transaction_id.as_ref()),
-            () => ShardRoute::of(words, slot, self.database),
+            () => ShardRoute::of(resumed.as_deref().unwrap_or(words), slot, self.database),
         };
         route.map_or_else(|error| Ok(Reply::Error(error)), |route| Err(Box::new(route)))
     }
@@ -248,7 +254,8 @@ impl Session {
         if command.name == "exec" {
             self.discard(engine);
         }
-        if self.waiting.take().is_some() {
+        self.sharding.moved_wait = self.waiting.take();
+        if self.sharding.moved_wait.is_some() {
             engine.leave_wait_queue();
         }
         Err(error)

@@ -18,6 +18,7 @@ use crate::commands::{before_wait, block_timeout, find, keys_of, with_last_ids};
 use crate::forwarded_write::goes_elsewhere;
 use crate::key_list::in_one_buffer;
 use crate::session::engine::{Engine, Turn};
+use crate::shard_route::{Words, inner_command, owned};
 use crate::{Error, Reply};
 
 /// A command that waits.
@@ -75,7 +76,8 @@ impl Session {
             (outcome, _) => outcome,
         };
         if outcome != Err(Error::Later) {
-            self.waiting = None;
+            let waiting = self.waiting.take();
+            self.sharding.moved_wait = waiting.filter(|_| matches!(outcome, Err(Error::Moved(_))));
             engine.leave_wait_queue();
         }
         outcome
@@ -117,6 +119,21 @@ impl Session {
                 Turn::Over => return Ok(Reply::NilArray),
             }
         }
+    }
+
+    /// If the last command has waited here until its slot moved: the command with which it continues in another shard.
+    /// That has the time that is left, and the ids that `$` stood for.
+    pub fn take_moved_wait(&mut self, words: Args<'_>, now_ms: u64) -> Option<Words> {
+        let Waiting { until_ms, args: known, .. } = self.sharding.moved_wait.take()?;
+        let (command, args) = inner_command(words).ok()?;
+        let mut resumed = match block_timeout(command, args).ok()?.zip(until_ms) {
+            Some((timeout, until_ms)) => timeout.replaced(args, until_ms.saturating_sub(now_ms).max(1)),
+            None => owned(args),
+        };
+        // The ids are last. The known keys have the prefix of their database.
+        let ids = known.iter().flat_map(|known| known.iter().rev()).take(keys_of(command, args).len());
+        resumed.iter_mut().rev().zip(ids).for_each(|(word, id)| word.clone_from(id));
+        Some([owned(&words[..words.len() - args.len()]), resumed].concat())
     }
 
     /// The arguments with which a blocking command is forwarded to the primary.

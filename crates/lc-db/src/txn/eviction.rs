@@ -72,7 +72,7 @@ impl Txn<'_> {
     }
 
     /// A primary orders all writes of its keys, so tables with a home need no markers.
-    fn uses_eviction_markers(&self, key: &[u8]) -> bool {
+    pub(super) fn uses_eviction_markers(&self, key: &[u8]) -> bool {
         let tables = self.catalogue.filter(|tables| tables.has_caches() && self.level >= Level::LIFECYCLE);
         let policy = tables.map(|tables| &tables.of_key(key).policy);
         policy.is_some_and(|policy| policy.cache != Cache::Off && policy.writers == Writers::Any)

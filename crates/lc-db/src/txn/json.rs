@@ -24,6 +24,9 @@ impl Txn<'_> {
         let mut edit = Edit::new(&document, self.writer());
         let (result, ops) = (plan(&mut edit, &root)?, edit.finish(&root)?);
         check("transaction", ops.iter().map(entry_bytes).sum(), ENTRY_BYTES_MAX)?;
+        if !ops.is_empty() {
+            self.prepare(key)?;
+        }
         self.emit_cells(key, ops).map(|()| Some(result))
     }
 
@@ -65,19 +68,34 @@ impl Txn<'_> {
         self.replace_by_cells(key, ops, head.expires_ms())
     }
 
+    /// Creates a document from a merge patch, so that it merges with one that another region creates in the same way.
+    pub(crate) fn create_json_from_patch(&mut self, key: &[u8], patch: &Json) -> Result<(), Error> {
+        self.check_may_create_json(key)?;
+        let view = self.view();
+        let document = Document::unchecked(&view, key);
+        let mut edit = Edit::new(&document, self.writer());
+        edit.begin_patch();
+        let ops = edit.create(patch, Role::Set)?;
+        if self.fits_one_entry(key, &ops)? { self.replace_by_cells(key, ops, None) } else { self.begin_copy(key) }
+    }
+
     fn replace_by_cells(&mut self, key: &[u8], ops: Vec<Op>, expires_ms: Option<u64>) -> Result<(), Error> {
         self.delete(key)?;
         self.emit_cells(key, ops)?;
         expires_ms.map_or(Ok(()), |_| self.expire(key, expires_ms))
     }
 
-    /// The ops of [`Txn::put_json`], without a change.
-    pub(crate) fn plan_creation(&self, key: &[u8], value: &Json) -> Result<Vec<Op>, Error> {
+    fn check_may_create_json(&self, key: &[u8]) -> Result<(), Error> {
         if self.level < Level::LIFECYCLE {
             let why = "JSON documents can be written once every node of the cluster runs this release";
             return Err(Error::NotYet(why.to_owned()));
         }
-        self.check_storable(key, Kind::Json, [])?;
+        self.check_storable(key, Kind::Json, [])
+    }
+
+    /// The ops of [`Txn::put_json`], without a change.
+    pub(crate) fn plan_creation(&self, key: &[u8], value: &Json) -> Result<Vec<Op>, Error> {
+        self.check_may_create_json(key)?;
         let view = self.view();
         let document = Document::unchecked(&view, key);
         if self.part().is_none() {
@@ -111,7 +129,7 @@ impl Txn<'_> {
 
     fn writer(&self) -> Writer {
         let value_bytes_max = self.bounds.value_bytes_max;
-        Writer { hlc: self.stamp.hlc, dot: self.stamp.dot, ops: self.ops.len(), value_bytes_max }
+        Writer { hlc: self.stamp.hlc, dot: self.stamp.dot, ops: self.ops.len(), value_bytes_max, level: self.level }
     }
 }
 

@@ -190,7 +190,7 @@ impl Txn<'_> {
     /// About how many bytes the increments under a key add to the entry that deletes the key.
     pub(crate) fn deletion_bytes(&self, key: &[u8]) -> Result<usize, Error> {
         let mut resets = Vec::new();
-        self.collect_resets(key, &mut resets)?;
+        self.collect_resets(key, &self.view().stored_head(key)?.unwrap_or_default(), &mut resets)?;
         Ok(resets.iter().map(|reset| reset.at.key.len() + reset.at.field.len() + RESET_BYTES).sum())
     }
 }

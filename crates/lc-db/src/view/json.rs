@@ -57,7 +57,7 @@ impl Item {
 
     /// The prefix of a container's content.
     pub(crate) fn prefix(&self) -> Vec<u8> {
-        names::nested(&prefix_of(self.parent.as_deref()), &self.step, &self.stored.body)
+        names::nested(&prefix_of(self.parent.as_deref()), &self.step, self.stored.generation().unwrap_or_default())
     }
 
     /// The item itself, its parent, and so on.

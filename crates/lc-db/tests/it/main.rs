@@ -6,6 +6,7 @@ mod eviction;
 mod field_expiry;
 mod geo;
 mod golden;
+mod intent;
 mod json;
 mod laws;
 mod merge_rules;

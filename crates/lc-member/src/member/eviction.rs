@@ -241,7 +241,9 @@ impl Records {
         }
         let emptied_ms = View::new(self, 0, 0).last_field_expiry(key, &head)?;
         let expires_ms = head.expires_ms().into_iter().chain(emptied_ms).min();
-        Ok(head.exists().then_some(Measurement { bytes, written_ms: latest_ms, expires_ms }))
+        let import = head.imported_use().filter(|(_, import)| import.hlc.ms() >= latest_ms);
+        let (imported, written_ms) = (import.map(|it| it.0), import.map_or(latest_ms, |it| it.1.hlc.ms()));
+        Ok(head.exists().then_some(Measurement { bytes, written_ms, expires_ms, imported }))
     }
 }
 

@@ -63,7 +63,7 @@ impl Member {
     }
 
     /// Which changes of keys are told.
-    pub fn notices(&self) -> Notices {
+    pub(super) fn notices(&self) -> Notices {
         self.exchange.notifier.notices
     }
 

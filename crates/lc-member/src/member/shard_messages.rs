@@ -167,6 +167,11 @@ pub fn set_hints(member: &mut Member, hints: BTreeMap<u16, Hint>) {
     member.exchange.mailbox.hints = hints;
 }
 
+/// The format level of another shard, if one of its nodes responds.
+pub(super) fn level_of(member: &Member, shard: u16) -> Option<Level> {
+    member.exchange.mailbox.hints.get(&shard)?.level
+}
+
 /// The shard that owns a slot. It is a hint unless it is this member's shard.
 pub fn owner(member: &Member, slot: u16) -> Option<u16> {
     let own = member.tables.shard().map(|shard| (shard.number, &shard.slots));

@@ -8,10 +8,11 @@ mod deletion;
 mod export;
 mod import;
 mod message;
+mod slot_index;
 
 use lc_core::{Hlc, ReplicaId};
 use lc_crdt::{Op, RowError};
-use lc_db::Error;
+use lc_db::{Error, Reply};
 use lc_policy::{
     LastEntries, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves, SlotSet, Tables, sql_database, sql_table,
 };
@@ -19,12 +20,13 @@ use lc_repl::Time;
 
 use super::shard_messages::{self, Recipient, Sender, Topic};
 use super::{Member, forwarding};
-use crate::Outgoing;
+use crate::{Outgoing, Write};
 pub(crate) use changed_keys::ChangedKeys;
 use deletion::Deletion;
 use export::Export;
 use import::Import;
 use message::Message;
+pub(crate) use slot_index::SlotIndex;
 
 /// What a member keeps in memory about the running move.
 #[derive(Default)]
@@ -144,12 +146,29 @@ pub(super) fn check_ops(member: &Member, ops: &[Op]) -> Result<(), Error> {
 
 /// A move's own entries need no primary, because they change only keys that this shard does not serve.
 pub(super) fn check_marked_ops(member: &Member, ops: &[Op]) -> Result<(), Error> {
-    let has_second_copy = |it: &&SlotMove| matches!(it.phase, MovePhase::Importing | MovePhase::Deleting);
-    let running = member.tables.slot_moves().running.as_ref().filter(has_second_copy);
+    // An erasure does not wait for the source to delete its copy.
+    let only_deletes = || ops.iter().all(|op| matches!(op, Op::Anchor { .. } | Op::Delete { .. }));
+    let may_change = |it: &&SlotMove| {
+        matches!(it.phase, MovePhase::Importing | MovePhase::Deleting) || it.has_second_copy() && only_deletes()
+    };
+    let running = member.tables.slot_moves().running.as_ref().filter(may_change);
     match running.is_some_and(|it| ops.iter().filter_map(Op::key).all(|key| it.has(key))) {
         true => member.check_residency(ops),
         false => Err(Error::Unavailable("the key is not in a moving slot".to_owned())),
     }
+}
+
+/// Deletes an erased key from the copy of slots that this shard does not own. False if the key is not in that copy.
+pub fn erase_from_second_copy(member: &mut Member, wall_ms: u64, key: &[u8]) -> Result<bool, Error> {
+    if !member.tables.slot_moves().running.as_ref().is_some_and(|it| it.has_second_copy() && it.has(key)) {
+        return Ok(false);
+    }
+    let written = member.run_write(Write::immediate(wall_ms, 0), &mut |txn| {
+        txn.delete_moved(key)?;
+        txn.mark_as_slot_move();
+        Ok(Reply::OK)
+    });
+    written.result().map(|_| true)
 }
 
 /// Call after the tables have changed.
@@ -176,13 +195,14 @@ pub(super) fn tick(member: &mut Member, (now, wall_ms): (Time, u64), out: &mut V
             on_message(member, now, received.from, message, out);
         }
     }
+    slot_index::maintain(&mut member.records, now, running);
     let Some(running) = running else { return };
     let (mut failure, mover) = (why_abort(member, now, running), &mut member.passes.mover);
     mover.now_ms = member.clocks.right(wall_ms);
     mover.is_overdue = now >= mover.since + Time::from_millis(running.pause_ms_max) + ABORT_TAKES;
     if now >= mover.announce_at && running.phase >= MovePhase::Offering {
         mover.announce_at = now + ANNOUNCE_EVERY;
-        Message::Record(Box::new(running.clone())).send(member, now, Recipient::Nearby { shard: running.peer }, out);
+        Message::record(running).send(member, now, Recipient::Nearby { shard: running.peer }, out);
     }
     if let Some(mut export) = member.passes.mover.export.take_if(|_| running.phase >= MovePhase::Copying) {
         failure = failure.or_else(|| export.step(member, now, running, out).err());
@@ -231,7 +251,7 @@ fn on_message(member: &mut Member, now: Time, from: Sender, message: Message, ou
         Message::Record(theirs) => {
             let is_awaited = |ours: &&SlotMove| ours.id >= theirs.id && theirs.phase != MovePhase::Ended;
             if let Some(ours) = moves.ended.get(&from.shard).filter(is_awaited) {
-                Message::Record(Box::new(ours.clone())).send(member, now, from.into(), out);
+                Message::record(ours).send(member, now, from.into(), out);
             }
         }
         Message::Batch(batch) if is_running(batch.id) => {

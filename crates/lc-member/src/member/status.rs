@@ -92,6 +92,8 @@ pub struct Health {
     failed: Option<String>,
     /// The cluster's refusal of this node. It is also the reason in `failed`, unless the disk failed first.
     refusal: Option<String>,
+    /// Whether the cluster has removed this node. Its records, users and erasures are then no longer updated.
+    pub(crate) is_removed: bool,
     /// Why this node's data counts as older than what it had acknowledged.
     stale_data: Option<String>,
     /// Why no write is executed yet; peers' entries are still applied.

@@ -116,7 +116,8 @@ impl Node {
             // A record that cannot be read is erased like any other.
             let written_ms =
                 self.read_records(|member| member.oldest_write_ms(self.wall_ms(), key)).unwrap_or(Some(u64::MAX));
-            found += u32::from(written_ms.is_some());
+            // During a move, both shards may have the record.
+            found += u32::from(written_ms.is_some() && tables.shard().is_none_or(|shard| shard.owns(key)));
             // The backups of other regions may have the key, and their restores need its hash.
             let (was_everywhere, with_copies): &(bool, Vec<Table>) = pasts
                 .entry(&table.name)

@@ -53,6 +53,11 @@ impl Removal {
         Ok(Removal { notice: Mutex::new(notice), ..Removal::default() })
     }
 
+    /// Refuses a client if this node was removed.
+    pub(crate) fn check(&self) -> Result<(), lc_db::Error> {
+        if self.is_known() { Err(lc_db::Error::removed_node()) } else { Ok(()) }
+    }
+
     /// Why this node takes no writes, if it was removed.
     pub(crate) fn why(&self) -> Option<String> {
         self.notice.lock().as_ref().map(Notice::why)
@@ -193,11 +198,11 @@ pub(super) fn remove(node: &Node, said: Option<(u16, &str)>) {
     }
 }
 
-/// Refuses writes from now on. The journal is not truncated any more: it may hold the only copy of some writes, and it does not grow.
+/// Refuses clients from now on. The journal is not truncated any more: it may hold the only copy of some writes, and it does not grow.
 pub(super) fn retire(node: &Node, why: String) {
-    tracing::error!(why, "this node rejects writes");
+    tracing::error!(why, "this node rejects reads and writes");
     node.truncate_again_at.store(u64::MAX, Ordering::Relaxed);
-    node.member.write().refuse_writes(why);
+    lc_member::retire(&mut node.member.write(), why);
     node.clients.kill_passive();
 }
 

@@ -39,6 +39,10 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
         confirm_catalogue(node).await?;
     }
     let catalogue = node.control_plane.catalogue();
+    // Until then a move may still bring a key, from a source that has not heard of the erasure.
+    if stage == ErasureStage::Deleting && catalogue.slot_moves().running.as_ref().is_some_and(|it| !it.is_committed()) {
+        return Err("waiting for the end of a move of slots".to_owned());
+    }
     let (mut ready, mut delay) = (Vec::new(), Ok(()));
     for erasure in node.startable(&catalogue, node.awaiting_erasures(&catalogue, stage))? {
         let is_due = stage == ErasureStage::Deleting && erasure.narrowed_upto.is_some();
@@ -145,7 +149,8 @@ async fn sweep(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<
 
 /// Deletes a key if this node executes its writes, even if it has expired. Returns whether the key is gone.
 fn delete(node: &Node, key: &[u8]) -> Result<bool, lc_db::Error> {
-    if node.member.read().may_write_in_background(key) {
+    let is_moved = lc_member::slot_moves::erase_from_second_copy(&mut node.member.write(), node.wall_ms(), key)?;
+    if !is_moved && node.member.read().may_write_in_background(key) {
         write(node, &[key], |txn| if txn.view().exists(key)? { keep_request_id(txn, key) } else { Ok(()) })?;
         write(node, &[key], |txn| txn.delete(key).map(drop))?;
     }

@@ -302,7 +302,7 @@ pub struct PeerStatus {
 impl Node {
     /// Whether commands that only read are answered; the error says why not.
     pub fn serves_reads(&self) -> Result<(), String> {
-        self.member.read().readable().map_err(|error| error.to_string())?;
+        self.control_plane.removal.check().and(self.member.read().readable()).map_err(|error| error.to_string())?;
         self.bucket_outage().map_or(Ok(()), Err)
     }
 
@@ -503,6 +503,15 @@ impl Node {
             disk_fault: readiness.filter(|readiness| readiness.is_disk_down()).and_then(lc_member::Readiness::fault),
         }
     }
+}
+
+/// Why a node that accepts writes cannot execute all of them.
+pub fn write_obstacle(node: &Node) -> Option<String> {
+    let tables = node.tables();
+    let has_transactions = || tables.iter().any(|table| table.policy.writers != lc_policy::Writers::Any);
+    let is_emptied = tables.shard().is_some_and(|shard| shard.slots.is_empty()) && has_transactions();
+    let why = "this node's shard has no slots, so it cannot coordinate transactions across shards";
+    node.bucket_outage().or_else(|| is_emptied.then(|| why.to_owned()))
 }
 
 /// The problem that an operator should know first.

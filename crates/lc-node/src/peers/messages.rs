@@ -49,7 +49,7 @@ pub(crate) struct Messages {
     received: Mutex<BTreeMap<u16, Tally>>,
     /// Messages of writes that this node has executed for others, to be published once the member is not locked.
     pub unpublished: Mutex<Vec<Message>>,
-    /// Messages about keys that have changed, for this node's subscribers alone.
+    /// Messages about keys that have changed, for this node's subscribers and for other shards.
     pub changes: Mutex<Vec<Message>>,
     /// Messages published here.
     pub published: AtomicU64,
@@ -123,21 +123,7 @@ impl Node {
     }
 
     fn deliver(&self, message: &Message) -> usize {
-        // Many patterns take long to match.
-        self.watchdog.arm();
-        let receivers = self.messages.subscriptions.read().receivers(message);
-        let count = receivers.iter().map(|(clients, _)| clients.len()).sum();
-        for (clients, reply) in receivers {
-            let shared = self.messages.unread.share(reply);
-            for client in clients.into_iter().filter_map(|client| self.clients.of(client)) {
-                if !client.inbox.put(&shared) {
-                    self.disconnect_subscriber(&client);
-                }
-            }
-        }
-        self.limit_unread_messages();
-        self.messages.delivered.fetch_add(count as u64, Ordering::Relaxed);
-        count
+        deliver_to(self, message, |_| true)
     }
 
     pub(crate) fn limit_unread_messages(&self) {
@@ -176,7 +162,8 @@ impl Node {
         for message in &unpublished {
             self.publish_message(message);
         }
-        let changes = std::mem::take(&mut *self.messages.changes.lock());
+        let mut changes = std::mem::take(&mut *self.messages.changes.lock());
+        crate::shards::notices::distribute(self, &mut changes);
         for message in &changes {
             self.deliver(message);
         }
@@ -202,6 +189,29 @@ impl Node {
             self.deliver(message);
         }
     }
+}
+
+/// Sends another shard's keyspace notification to the subscribers that are no cluster clients.
+pub(crate) fn deliver_of_other_shard(node: &Node, message: &Message) {
+    deliver_to(node, message, |client| !client.is_of_cluster_listener());
+}
+
+fn deliver_to(node: &Node, message: &Message, is_wanted: fn(&Client) -> bool) -> usize {
+    // Many patterns take long to match.
+    node.watchdog.arm();
+    let receivers = node.messages.subscriptions.read().receivers(message);
+    let count = receivers.iter().map(|(clients, _)| clients.len()).sum();
+    for (clients, reply) in receivers {
+        let shared = node.messages.unread.share(reply);
+        for client in clients.into_iter().filter_map(|client| node.clients.of(client)) {
+            if is_wanted(&client) && !client.inbox.put(&shared) {
+                node.disconnect_subscriber(&client);
+            }
+        }
+    }
+    node.limit_unread_messages();
+    node.messages.delivered.fetch_add(count as u64, Ordering::Relaxed);
+    count
 }
 
 pub(crate) fn on_tally(node: &Node, peer: u16, frame: &Bytes) -> Result<(), Malformed> {

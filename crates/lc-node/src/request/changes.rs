@@ -160,6 +160,7 @@ impl ChangeFeed {
 
     pub(crate) fn open_as(node: &Arc<Node>, request: FeedRequest, role: Role) -> Result<ChangeFeed, FeedError> {
         let FeedRequest { table, cursor, records, snapshot, user } = request;
+        node.control_plane.removal.check()?;
         let database = lc_policy::sql_database(&table);
         // Only a shard that has had a database knows its owner. Each step that can show rows checks again.
         if role == Role::Alone || database.is_none_or(|name| SqlNode(node.clone()).owns(name)) {
@@ -226,7 +227,8 @@ impl ChangeFeed {
     pub async fn next(&mut self) -> Result<Delivery, FeedError> {
         loop {
             // The removal of an emptied shard waits until no consumer needs it.
-            if !self.cursor().shard().slots.is_empty() {
+            let had_slots = !self.cursor().shard().slots.is_empty();
+            if had_slots {
                 self.node.announce_feed_use();
             }
             self.is_catch_up_reported &= self.feed.has_caught_up();
@@ -242,7 +244,12 @@ impl ChangeFeed {
                 Step::Events(batch) if batch.is_empty() => tokio::task::yield_now().await,
                 Step::Events(batch) => {
                     self.node.audit_listing(self.user.as_deref().unwrap_or(OPERATOR));
-                    return crate::run_blocking(|| self.delivery(batch.into_events()?, false));
+                    let delivery = crate::run_blocking(|| self.delivery(batch.into_events()?, false));
+                    if had_slots && self.cursor().shard().slots.is_empty() {
+                        // This shows the removal that a consumer has read past the last move.
+                        self.node.note_feed_use();
+                    }
+                    return delivery;
                 }
                 Step::Read => crate::run_blocking(|| self.feed.read())?,
                 Step::Idle if self.feed.has_caught_up() && !self.is_catch_up_reported => {}
@@ -277,6 +284,7 @@ impl ChangeFeed {
         if node.is_stopping() {
             return Err(unavailable("the node is stopping".to_owned()));
         }
+        node.control_plane.removal.check()?;
         let user = self.user.as_deref().filter(|_| !self.cursor().lacks_database());
         let principal = node.feed_reader(user, &self.table)?;
         let filter = principal.as_deref().map(Principal::change_feed_filter);

@@ -29,6 +29,8 @@ pub struct ClientInfo {
     pub local_address: Option<SocketAddr>,
     /// The number of its file descriptor.
     pub descriptor: Option<i32>,
+    /// Whether it has connected to the listener for cluster clients.
+    pub is_of_cluster_listener: bool,
 }
 
 #[derive(Default)]
@@ -256,6 +258,10 @@ impl Clients {
 }
 
 impl Client {
+    pub(crate) fn is_of_cluster_listener(&self) -> bool {
+        self.info.is_of_cluster_listener
+    }
+
     /// Whether the client is blocked, has subscribed or tracks keys.
     pub(crate) fn is_passive(&self) -> bool {
         self.is_blocked.load(Ordering::Relaxed) || self.receives_unasked.load(Ordering::SeqCst)
@@ -352,6 +358,7 @@ mod tests {
             address: "10.0.0.1:5".to_owned(),
             local_address: Some(([10, 0, 0, 2], 7001).into()),
             descriptor: Some(31),
+            is_of_cluster_listener: false,
         };
         let client = clients.enter(info, 1_000);
         let mut session = Session::new(2);

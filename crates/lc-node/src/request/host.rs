@@ -57,7 +57,7 @@ impl Host for Node {
             ("maxmemory", self.default_cache().bytes_max().unwrap_or(0).to_string()),
             ("maxmemory-policy", self.default_cache().redis_policy().to_owned()),
             ("maxmemory-clients", config.client_buffers_bytes_max.to_string()),
-            (NOTICES, self.member.read().notices().letters()),
+            (NOTICES, crate::shards::notices::setting(self).letters()),
             ("proto-max-bulk-len", config.bounds.value_bytes_max.to_string()),
             ("save", String::new()),
             ("lightcone-cache-bytes", config.cache_bytes.to_string()),
@@ -95,7 +95,7 @@ impl Host for Node {
             return Err(refused("limits belong to tables: use `lightcone table alter NAME --cache 'lru(1GiB)'`"));
         }
         if name == NOTICES {
-            self.member.write().set_notices(Notices::parse(value).map_err(refused)?);
+            crate::shards::notices::set(self, Notices::parse(value).map_err(refused)?);
             return Ok(());
         }
         if let Some(outcome) = self.observation.monitoring.set_config(name, value) {
@@ -225,12 +225,17 @@ impl Host for Node {
     }
 
     fn subscribe(&self, client: u64, topic: Topic, name: &Bytes, database: u8) -> Result<(), Error> {
+        self.check_is_member()?;
         self.add_subscription(client, topic, name, database);
         Ok(())
     }
 
     fn unsubscribe(&self, client: u64, topic: Topic, name: &Bytes) {
         self.remove_subscription(client, topic, name);
+    }
+
+    fn check_is_member(&self) -> Result<(), Error> {
+        self.control_plane.removal.check()
     }
 
     fn publish(&self, message: Message) -> usize {

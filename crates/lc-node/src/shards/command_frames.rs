@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_core::VersionVector;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_db::{ConsistencyOverride, Receipt, Reply, Source, Watch, Words};
-use lc_policy::SlotSet;
+use lc_policy::{SlotSet, Tables};
 
 use super::link::FRAME_BYTES_MAX;
 
@@ -18,6 +18,8 @@ pub(super) struct Opening {
     pub session: Option<VersionVector>,
     /// The sender's tracking connection at the receiver, if some calls are tracked.
     pub subscriber: Option<u64>,
+    /// Whether the sender reads [`Response::resumed`].
+    pub resumes: bool,
 }
 
 /// The state of the client's connection when it sent a command.
@@ -50,6 +52,8 @@ pub(super) struct Response {
     /// What the session may have seen of the shard; empty if an earlier response has said so.
     pub seen: VersionVector,
     pub receipt: Option<Receipt>,
+    /// If a command has waited until its slot moved, the command with which it continues.
+    pub resumed: Option<Words>,
 }
 
 impl Opening {
@@ -57,7 +61,8 @@ impl Opening {
         out.push(
             u8::from(self.is_new_client)
                 | u8::from(self.session.is_some()) << 1
-                | u8::from(self.subscriber.is_some()) << 2,
+                | u8::from(self.subscriber.is_some()) << 2
+                | u8::from(self.resumes) << 3,
         );
         self.session.iter().for_each(|session| session.encode(out));
         self.subscriber.into_iter().for_each(|id| put_varint(out, id));
@@ -67,11 +72,17 @@ impl Opening {
         let flags = reader.byte("flags of a batch")?;
         let session = (flags & 2 != 0).then(|| VersionVector::decode(reader)).transpose()?;
         let subscriber = (flags & 4 != 0).then(|| reader.varint("subscriber")).transpose()?;
-        Ok(Opening { is_new_client: flags & 1 != 0, session, subscriber })
+        Ok(Opening { is_new_client: flags & 1 != 0, session, subscriber, resumes: flags & 8 != 0 })
     }
 }
 
 impl Call {
+    /// Whether the placements let a client in one of two regions have the call executed in the other.
+    pub(super) fn may_run_in_either(&self, tables: &Tables, regions: [&str; 2]) -> bool {
+        regions[0] == regions[1]
+            || self.commands.iter().all(|words| lc_db::may_run_in_either(tables, regions, self.caller.database, words))
+    }
+
     /// The command of a call that has only one, and no condition on watched keys or slots.
     pub(super) fn single_command(&self) -> Option<&Words> {
         match (&self.commands[..], self.watch, &self.slots) {
@@ -96,10 +107,7 @@ impl Call {
             },
         );
         put_varint(out, self.commands.len() as u64);
-        for words in &self.commands {
-            put_varint(out, words.len() as u64);
-            words.iter().for_each(|word| put_bytes(out, word));
-        }
+        self.commands.iter().for_each(|words| put_words(out, words));
     }
 
     pub(super) fn decode(reader: &mut Reader) -> Result<Call, Malformed> {
@@ -114,7 +122,7 @@ impl Call {
             odd if odd % 2 == 1 => Watch::Begin(odd / 2),
             even => Watch::Continue(even / 2 - 1),
         };
-        let commands = list(reader, |reader| list(reader, |reader| reader.bytes(FRAME_BYTES_MAX, "word")))?;
+        let commands = list(reader, words)?;
         Ok(Call { caller: Arc::new(caller), watch, slots, commands })
     }
 }
@@ -122,7 +130,8 @@ impl Call {
 impl Response {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         self.seen.encode(out);
-        out.push(u8::from(self.receipt.is_some()));
+        out.push(u8::from(self.receipt.is_some()) | u8::from(self.resumed.is_some()) << 1);
+        self.resumed.iter().for_each(|words| put_words(out, words));
         if let Some(receipt) = &self.receipt {
             let read = match receipt.read {
                 Source::Local => 0,
@@ -143,9 +152,20 @@ impl Response {
 
     pub(super) fn decode(reader: &mut Reader) -> Result<Response, Malformed> {
         let seen = VersionVector::decode(reader)?;
-        let receipt = (reader.byte("flags of a response")? == 1).then(|| receipt(reader)).transpose()?;
-        Ok(Response { reply: Reply::decode_from_shard(reader)?, seen, receipt })
+        let flags = reader.byte("flags of a response")?;
+        let resumed = (flags & 2 != 0).then(|| words(reader)).transpose()?;
+        let receipt = (flags & 1 != 0).then(|| receipt(reader)).transpose()?;
+        Ok(Response { reply: Reply::decode_from_shard(reader)?, seen, receipt, resumed })
     }
+}
+
+fn put_words(out: &mut Vec<u8>, words: &Words) {
+    put_varint(out, words.len() as u64);
+    words.iter().for_each(|word| put_bytes(out, word));
+}
+
+fn words(reader: &mut Reader) -> Result<Words, Malformed> {
+    list(reader, |reader| reader.bytes(FRAME_BYTES_MAX, "word"))
 }
 
 fn receipt(reader: &mut Reader) -> Result<Receipt, Malformed> {
@@ -220,7 +240,7 @@ mod tests {
         for error in [elsewhere, Error::NoPerm("no".to_owned()), Error::DiskFull("full".to_owned()), Error::Moved(9)] {
             let receipt = Receipt { read: Source::Quorum(2), staleness_ms: Some(0), ..Receipt::default() };
             let seen = lc_core::VersionVector::new();
-            let response = Response { reply: Reply::Error(error), seen, receipt: Some(receipt) };
+            let response = Response { reply: Reply::Error(error), seen, receipt: Some(receipt), resumed: None };
             let mut out = Vec::new();
             response.encode(&mut out);
             assert_eq!(Response::decode(&mut Reader::new(out.into())), Ok(response));

@@ -6,6 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_catalogue::{Change, ShardChange};
+use lc_core::Level;
 use lc_db::SlotOwner;
 use tokio::task::JoinSet;
 
@@ -31,6 +32,7 @@ pub(super) async fn run(node: Arc<Node>) {
             node.with_member(|member, _| lc_member::shard_messages::set_hints(member, hints));
         }
         super::invalidations::subscribe_to_all(&node);
+        super::notices::follow_all(&node);
         let _ = tokio::time::timeout(INTERVAL, node.shards.poll_now.notified()).await;
     }
 }
@@ -45,14 +47,19 @@ async fn poll(node: Arc<Node>, address: String, wants_others: bool) -> String {
         let mut description = node.request_shard(&address, &request, POLL_MAX).await.map_err(|refusal| refusal.text)?;
         generations::review(&node, &mut description).await.map(|()| description)
     };
+    let asked_at = node.now();
     match response.await {
         Ok(description) => {
             super::feeds::inherit_use(&node, description.feed_used_ms);
-            node.shards.map.write().heard(node.now(), &address, description);
+            node.shards.map.write().heard((asked_at, node.now()), &address, description);
         }
         Err(why) => {
             node.shards.pool.forget(&address);
-            node.shards.map.write().contacts.entry(address.clone()).or_default().failure = Some(why);
+            let earlier = node.shards.map.write().contacts.entry(address.clone()).or_default().failure.replace(why);
+            if earlier.is_none() {
+                // The shard's other regions are polled from now on.
+                node.shards.poll_now.notify_one();
+            }
         }
     }
     address
@@ -72,6 +79,19 @@ pub(super) async fn poll_missing(node: &Node) {
     }
 }
 
+/// Why the known shards do not own every slot once. It waits for the gap at the commit of a move to close. Safe to drop.
+pub async fn lasting_map_flaw(node: &Node) -> Option<String> {
+    let is_passing = || {
+        let map = node.shards.map.read();
+        map.flaw().is_some() && map.lasting_flaw(node.now()).is_none()
+    };
+    while is_passing() {
+        node.shards.poll_now.notify_one();
+        tokio::time::sleep(PAUSE_MIN).await;
+    }
+    node.shard_map_flaw()
+}
+
 /// Why a request that needs every shard must be refused. Safe to drop.
 pub(crate) async fn shard_outage(node: &Node) -> Option<String> {
     poll_missing(node).await;
@@ -87,7 +107,8 @@ pub async fn erasure_obstacle(node: &Arc<Node>) -> Option<String> {
         // A move may have begun since the last poll.
         let Some(address) = node.shards.map.read().addresses(number, false).into_iter().next() else { continue };
         let request = Request::Describe { from: None, wants_others: false, generation: 0 };
-        if node.request_shard::<Description>(&address, &request, POLL_MAX).await.is_ok_and(|it| it.is_moving) {
+        let would_refuse = |it: Description| it.is_moving && Level(it.level) < Level::APPLICATIONS;
+        if node.request_shard(&address, &request, POLL_MAX).await.is_ok_and(would_refuse) {
             return Some(format!("slots of shard {number} are moving, so retry afterwards"));
         }
     }

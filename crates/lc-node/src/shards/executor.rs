@@ -9,6 +9,7 @@ use lc_db::{CarriedScripts, Error, Ownership, Receipt, RecordAccess, Reply, Sess
 
 use super::command_frames::{Call, Caller, Opening, Response};
 use super::link::{COMMANDS, Link};
+use super::stand_ins;
 use crate::request::turn::Turn;
 use crate::{ClientInfo, Connection, Node, Unreleased};
 
@@ -32,6 +33,7 @@ struct Unsent {
     reply: Unreleased<Reply>,
     place: Option<usize>,
     wants_receipt: bool,
+    resumed: Option<Words>,
 }
 
 impl Executor {
@@ -54,7 +56,7 @@ impl Executor {
     pub(super) async fn run(&mut self, link: &mut Link, frame: Bytes, is_member: bool) -> io::Result<()> {
         let mut reader = Reader::new(frame);
         let opening = Opening::decode(&mut reader).map_err(io::Error::other)?;
-        let subscriber = opening.subscriber;
+        let (subscriber, resumes, is_near) = (opening.subscriber, opening.resumes, self.is_near(link));
         self.open(opening);
         self.connection.begins(&mut self.session);
         let mut is_ready = is_member && matches!(self.connection.node.shards.ownership(), Ownership::Shard(_));
@@ -65,13 +67,17 @@ impl Executor {
             // The primary may have executed a forwarded call, so the sender must not be told to retry it.
             let is_executed = is_ready || self.forwarded_ahead > 0;
             self.forwarded_ahead = self.forwarded_ahead.saturating_sub(1);
-            let rest = (is_ready && call.single_command().is_some()).then_some(&reader);
+            let may_look_ahead = is_near || self.connection.node.tables().restricted().is_empty();
+            let rest = (is_ready && may_look_ahead && call.single_command().is_some()).then_some(&reader);
             let reply = if is_executed { self.call(link, &call, rest).await? } else { Unreleased::refusal(MOVED) };
+            let is_moved = matches!(reply.peek(), Reply::Error(Error::Moved(_)));
+            let resumed = call.single_command().filter(|_| is_moved).and_then(|words| self.moved_wait(words));
             // The slot may arrive at any moment, and a later command must not overtake one that the sender retries.
-            is_ready &= !matches!(reply.peek(), Reply::Error(Error::Moved(_)));
+            is_ready &= !is_moved;
             self.unsent_bytes += reply.peek().bytes();
             let place = self.session.tally.current();
-            self.unsent.push(Unsent { reply, place, wants_receipt: call.caller.wants_receipt });
+            let (wants_receipt, resumed) = (call.caller.wants_receipt, resumed.filter(|_| resumes));
+            self.unsent.push(Unsent { reply, place, wants_receipt, resumed });
             // A receipt describes the last command.
             if self.unsent_bytes > UNSENT_BYTES_MAX || call.caller.wants_receipt {
                 self.respond(link).await?;
@@ -81,6 +87,21 @@ impl Executor {
         self.respond(link).await?;
         let has_ended = self.session.closing || self.connection.killed();
         if has_ended { Err(io::ErrorKind::ConnectionAborted.into()) } else { Ok(()) }
+    }
+
+    fn is_near(&self, link: &Link) -> bool {
+        link.peer.region() == self.connection.node.config.region
+    }
+
+    /// Whether the placements let the sender's region have this call executed here.
+    fn is_allowed(&self, link: &Link, call: &Call) -> bool {
+        let node = &self.connection.node;
+        self.is_near(link) || call.may_run_in_either(&node.tables(), [link.peer.region(), &node.config.region])
+    }
+
+    fn moved_wait(&mut self, words: &Words) -> Option<Words> {
+        let words: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
+        self.session.take_moved_wait(&words, self.connection.host().now_ms())
     }
 
     fn open(&mut self, opening: Opening) {
@@ -102,6 +123,10 @@ impl Executor {
         let own = self.connection.node.shards.ownership();
         if call.slots.as_ref().is_some_and(|slots| !matches!(own, Ownership::Shard(shard) if shard.slots == *slots)) {
             return Ok(Unreleased::refusal(MOVED));
+        }
+        if !self.is_allowed(link, call) {
+            let forbidden = stand_ins::forbidden(self.connection.node.shard_number(), link.peer.region());
+            return Ok(Unreleased::refusal(Reply::Error(forbidden)));
         }
         if let Some(error) = &self.bad_session {
             return Ok(Unreleased::refusal(Reply::Error(error.clone())));
@@ -129,7 +154,7 @@ impl Executor {
         }
         let mut reply = Unreleased::refusal(Reply::Nil);
         for words in commands {
-            reply = self.execute(link, words, &call.caller, rest).await?;
+            reply = self.execute(link, words, call, rest).await?;
             if matches!(reply.peek(), Reply::Error(_)) && call.watch != Watch::Unrelated {
                 self.session.discard(&mut self.connection);
                 self.transaction = None;
@@ -155,7 +180,7 @@ impl Executor {
         &mut self,
         link: &mut Link,
         words: &Words,
-        caller: &Caller,
+        call: &Call,
         rest: Option<&Reader>,
     ) -> io::Result<Unreleased<Reply>> {
         let borrowed: Vec<&[u8]> = words.iter().map(AsRef::as_ref).collect();
@@ -165,7 +190,7 @@ impl Executor {
                 return Ok(reply);
             }
             if let Some(rest) = rest.filter(|_| self.session.can_forward_ahead()) {
-                self.forward_ahead(caller, rest.clone());
+                self.forward_ahead(&call.caller, rest.clone());
             }
             self.connection.worked(&mut self.session);
             if !self.session.is_waiting() {
@@ -181,7 +206,8 @@ impl Executor {
                     () = killed => true,
                     () = self.connection.wait() => false,
                 };
-            if has_ended {
+            // A placement may have changed during the wait.
+            if has_ended || !self.is_allowed(link, call) {
                 self.connection.put_back(&mut self.session, words).await;
                 return Err(io::ErrorKind::ConnectionAborted.into());
             }
@@ -210,7 +236,7 @@ impl Executor {
         self.connection.worked(&mut self.session);
         let durable = self.connection.durable_vector(&self.session.caller.seen()).await;
         let mut seen = durable.clone().inspect_err(|error| self.session.tally.retract(error)).unwrap_or_default();
-        for Unsent { reply, place, wants_receipt } in std::mem::take(&mut self.unsent) {
+        for Unsent { reply, place, wants_receipt, resumed } in std::mem::take(&mut self.unsent) {
             let reply = match &durable {
                 Ok(_) => {
                     self.connection.release(reply).await.inspect_err(|it| self.session.tally.fails(place, it)).into()
@@ -218,7 +244,7 @@ impl Executor {
                 Err(error) => Reply::Error(error.clone()),
             };
             let receipt: Option<Receipt> = wants_receipt.then(|| self.connection.receipt());
-            let response = Response { reply, seen: std::mem::take(&mut seen), receipt };
+            let response = Response { reply, seen: std::mem::take(&mut seen), receipt, resumed };
             link.put(COMMANDS, |out| response.encode(out));
         }
         self.unsent_bytes = 0;

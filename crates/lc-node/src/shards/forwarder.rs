@@ -1,4 +1,4 @@
-//! Sends one client's commands to the shards that own their keys, within this region.
+//! Sends one client's commands to the shards that own their keys, within this region if it can.
 //!
 //! Each client has its own link to each shard that it uses, so its commands for one shard stay in order, and `WATCH`
 //! and blocking commands keep their meaning. A shard that refuses a key has executed nothing, so the command is sent
@@ -13,11 +13,12 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::VersionVector;
-use lc_db::{Error, Receipt, Reply, Session, ShardRoute, Tally, ToOwner, Watch};
+use lc_db::{Error, Ownership, Receipt, Reply, Session, ShardRoute, Tally, ToOwner, Watch};
 use lc_member::{MayWait, Wait};
 
-use self::upstream::Upstream;
+use self::upstream::{Upstream, may_send};
 use super::command_frames::{Call, Caller};
+use super::stand_ins;
 use crate::{Connection, Node};
 
 /// The state of a connection that has used other shards.
@@ -106,8 +107,10 @@ impl Connection {
         route: ShardRoute,
         may_defer: bool,
     ) -> Option<Reply> {
-        if let ShardRoute::Redirect(slot) = route {
-            return Some(Reply::Error(self.node.redirection(slot)));
+        if let ShardRoute::Redirect(slot) = route
+            && let Some(moved) = self.node.redirection(slot)
+        {
+            return Some(Reply::Error(moved));
         }
         let (is_trusted, wants_receipt) = (self.http.is_some_and(|is_operator| is_operator), self.http.is_some());
         let forwarder = self.forwarder();
@@ -216,7 +219,7 @@ impl Forwarder {
     pub(crate) async fn settle(&mut self) {
         let Some((caller, route)) = self.exclusive.take() else { return };
         let reply = match route {
-            ShardRoute::Redirect(slot) => Reply::Error(self.node.redirection(slot)),
+            ShardRoute::Redirect(slot) => Reply::Error(self.redirect(slot).await),
             ShardRoute::Owner(to) => {
                 self.push_to_owner(caller, to);
                 self.next_reply().await
@@ -230,6 +233,18 @@ impl Forwarder {
             ShardRoute::Scan(scan) => self.scan(&caller, &scan).await.into(),
         };
         self.reply = Some(reply);
+    }
+
+    /// Waits until the slot's new owner serves it. Not every cluster client retries after `TRYAGAIN`.
+    async fn redirect(&mut self, slot: u16) -> Error {
+        self.deadline = self.node.now() + SEARCH_MAX;
+        while self.wait_for_map().await {
+            if let Some(moved) = self.node.redirection(slot) {
+                return moved;
+            }
+        }
+        let unknown = Error::Raised(format!("TRYAGAIN this node does not know yet where slot {slot} is served"));
+        check_not_removed(&self.node).err().unwrap_or(unknown)
     }
 
     fn push_to_owner(&mut self, caller: Arc<Caller>, ToOwner { slot, commands, watch, writes, .. }: ToOwner) {
@@ -263,6 +278,7 @@ impl Forwarder {
             let reply = outcome.map_or_else(Reply::Error, |(shard, response)| {
                 self.seen.entry(shard).or_default().merge(&response.seen);
                 self.receipt = response.receipt;
+                response.resumed.into_iter().for_each(|words| pending.call.commands = vec![words]);
                 response.reply
             });
             let (Reply::Error(Error::Moved(_)), Target::Slot(slot)) = (&reply, pending.target) else { return reply };
@@ -300,17 +316,26 @@ impl Forwarder {
                 shard.into_iter().for_each(|shard| batches.entry(shard).or_default().push(at));
             }
         }
-        for (shard, positions) in batches {
-            let mut upstream = match self.upstreams.remove(&shard).and_then(|it| it.if_usable(&self.node, shard)) {
-                Some(upstream) => upstream,
-                None => match Upstream::open(&self.node, shard).await {
-                    Ok(upstream) => upstream,
-                    Err(error) => {
-                        positions.iter().for_each(|at| self.queue[*at].state = State::Unsent(error.clone()));
-                        continue;
-                    }
-                },
-            };
+        for (shard, mut positions) in batches {
+            let calls: Vec<&Call> = positions.iter().map(|at| &self.queue[*at].call).collect();
+            let mut upstream =
+                match self.upstreams.remove(&shard).and_then(|it| it.if_usable(&self.node, shard, &calls)) {
+                    Some(upstream) => upstream,
+                    None => match Upstream::open(&self.node, shard, &calls).await {
+                        Ok(upstream) => upstream,
+                        Err(error) => {
+                            positions.iter().for_each(|at| self.queue[*at].state = State::Unsent(error.clone()));
+                            continue;
+                        }
+                    },
+                };
+            positions.retain(|at| {
+                let is_allowed = may_send(&self.node, &self.queue[*at].call, upstream.other_region.as_deref());
+                if !is_allowed {
+                    self.queue[*at].state = State::Unsent(stand_ins::forbidden(shard, &self.node.config.region));
+                }
+                is_allowed
+            });
             let calls: Vec<&Call> = positions.iter().map(|at| &self.queue[*at].call).collect();
             upstream.send(&self.node, self.seen.get(&shard), &calls).await;
             positions.iter().for_each(|at| self.queue[*at].state = State::Sent(shard));
@@ -321,7 +346,7 @@ impl Forwarder {
     /// Sends a refused command again. It needs another link if later replies are on their way on the client's own.
     async fn retry(&mut self, slot: u16, pending: &Pending) -> Result<(u16, super::command_frames::Response), Error> {
         let (shard, _) = self.node.shards.map.read().owner(slot).ok_or(Error::Moved(slot))?;
-        let mut upstream = Upstream::open(&self.node, shard).await?;
+        let mut upstream = Upstream::open(&self.node, shard, &[&pending.call]).await?;
         upstream.send(&self.node, self.seen.get(&shard), &[&pending.call]).await;
         let response = upstream.response(&self.node, pending.writes).await;
         match self.upstreams.get_mut(&shard) {
@@ -353,23 +378,27 @@ impl Drop for Forwarder {
 
 /// A removed node's map is no longer updated, and the other shards refuse it.
 fn check_not_removed(node: &Node) -> Result<(), Error> {
-    let why = "this node was removed from its cluster; connect to another node";
-    node.control_plane.removal.why().map_or(Ok(()), |_| Err(Error::Unavailable(why.to_owned())))
+    node.control_plane.removal.check()
 }
 
 impl Node {
-    /// The error that sends a cluster client to the owner of a slot.
-    fn redirection(&self, slot: u16) -> Error {
-        if let Err(error) = check_not_removed(self) {
-            return error;
-        }
-        let (owners, newest) = (self.other_slot_owners(), self.shards.map.read().owner(slot));
-        let Some(owner) = newest.and_then(|(_, slots)| owners.iter().find(|it| it.slots == slots)) else {
-            self.shards.poll_now.notify_one();
-            return Error::Raised(format!("TRYAGAIN this node does not know yet where slot {slot} is served"));
+    /// The error that sends a cluster client to the owner of a slot, if that is known. A removed node's map is
+    /// outdated, but any node that it names redirects the client again.
+    fn redirection(&self, slot: u16) -> Option<Error> {
+        let (number, slots) = self.shards.map.read().owner(slot)?;
+        let address = match self.shards.ownership() {
+            // The slot has arrived while the command waited.
+            Ownership::Shard(own) if own.number == number && own.slots.contains(slot) => {
+                self.shards.cluster_address.get()?.replace(['[', ']'], "")
+            }
+            _ => self
+                .other_slot_owners()
+                .iter()
+                .find(|it| it.slots == slots)
+                .map(|it| format!("{}:{}", it.host, it.port))?,
         };
         self.shards.redirected.fetch_add(1, Ordering::Relaxed);
-        Error::Raised(format!("MOVED {slot} {}:{}", owner.host, owner.port))
+        Some(Error::Raised(format!("MOVED {slot} {address}")))
     }
 
     fn no_owner(&self, slot: u16) -> Error {

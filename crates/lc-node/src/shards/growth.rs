@@ -15,6 +15,7 @@ mod restoring;
 pub(crate) mod signer;
 pub(super) mod spares;
 pub mod standby;
+pub(super) mod weights;
 
 use std::sync::Arc;
 

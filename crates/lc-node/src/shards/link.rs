@@ -31,6 +31,8 @@ pub(super) const MEMBER: u8 = 5;
 pub(super) const FEED: u8 = 6;
 /// A poll for invalidations, or its response; see `invalidations.rs`.
 pub(super) const INVALIDATIONS: u8 = 7;
+/// A poll for keyspace notifications, or its response; see `notices.rs`.
+pub(super) const NOTICES: u8 = 8;
 
 /// One end of a connection.
 pub(super) struct Link {

@@ -9,9 +9,9 @@ use tokio::task::JoinSet;
 
 use super::executor::Executor;
 use super::link::{
-    COMMANDS, CONNECT_MAX, FEED, FRAME_BYTES_MAX, HELLO, INVALIDATIONS, Link, MEMBER, MESSAGES, REQUEST, SQL,
+    COMMANDS, CONNECT_MAX, FEED, FRAME_BYTES_MAX, HELLO, INVALIDATIONS, Link, MEMBER, MESSAGES, NOTICES, REQUEST, SQL,
 };
-use super::{feeds, generations, invalidations, member_frames, messages, requests, sql};
+use super::{feeds, generations, invalidations, member_frames, messages, notices, requests, sql};
 use crate::{Node, task};
 
 pub(super) async fn run(node: Arc<Node>) {
@@ -78,14 +78,15 @@ async fn serve(node: &Arc<Node>, stream: TcpStream) -> io::Result<()> {
         let (is_member, is_near) = (is_known(&link), link.peer.region() == node.config.region);
         match tag {
             REQUEST => requests::respond(node, &mut link, body, is_member).await?,
-            COMMANDS if is_near => {
+            COMMANDS if is_near || is_member => {
                 executor.get_or_insert_with(|| Executor::new(node)).run(&mut link, body, is_member).await?;
             }
-            MESSAGES if is_near && is_member => messages::on_frame(node, body).map_err(io::Error::other)?,
+            MESSAGES if is_member => messages::on_frame(node, body).map_err(io::Error::other)?,
             MEMBER if is_near && is_member => member_frames::on_frame(node, link.peer.node_id(), body)?,
-            FEED if is_near && is_member => return feeds::serve(node, link, body).await,
+            FEED if is_member => return feeds::serve(node, link, body).await,
             INVALIDATIONS if is_near && is_member => return invalidations::serve(node, link, body).await,
-            SQL if is_near && is_member => return sql::accept(node, link).await,
+            SQL if is_member => return sql::accept(node, link, &body).await,
+            NOTICES if is_member => return notices::serve(node, link, body).await,
             _ => return Err(io::Error::other(format!("{} may not send a frame with tag {tag}", link.peer))),
         }
     }

@@ -46,6 +46,8 @@ pub(super) struct Description {
 pub(super) struct Contact {
     pub description: Option<Description>,
     pub heard: Duration,
+    /// How long the last successful poll took.
+    pub round_trip: Duration,
     /// Why the last poll failed.
     pub failure: Option<String>,
 }
@@ -90,7 +92,7 @@ impl ShardMap {
     }
 
     /// Takes the response of a node that this node has chosen to poll.
-    pub(super) fn heard(&mut self, now: Duration, address: &str, mut description: Description) {
+    pub(super) fn heard(&mut self, (asked_at, now): (Duration, Duration), address: &str, mut description: Description) {
         if self.removed.contains(&description.number) {
             return;
         }
@@ -102,7 +104,8 @@ impl ShardMap {
         if Some(number) != self.own && (is_leader || known.is_none_or(|it| it.version < description.shard.version)) {
             self.shards.insert(number, description.shard.clone());
         }
-        self.contacts.insert(address.to_owned(), Contact { description: Some(description), heard: now, failure: None });
+        let (description, round_trip) = (Some(description), now.saturating_sub(asked_at));
+        self.contacts.insert(address.to_owned(), Contact { description, heard: now, round_trip, failure: None });
         for (number, other) in others {
             if self.shards.get(&number).is_none_or(|known| known.version < other.version) && !self.is_heard(number) {
                 self.shards.insert(number, other);
@@ -191,7 +194,11 @@ impl ShardMap {
 
     /// A shard's nodes in this region.
     pub(super) fn neighbours(&self, number: u16) -> impl Iterator<Item = &ShardNode> {
-        self.nodes(number).filter(|node| node.region == self.region)
+        self.nodes(number).filter(|node| self.is_near(node))
+    }
+
+    pub(super) fn is_near(&self, node: &ShardNode) -> bool {
+        node.region == self.region
     }
 
     /// The addresses at which to try a shard, the best first. Records never leave the region on this way, so only

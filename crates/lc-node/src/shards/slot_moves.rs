@@ -1,5 +1,7 @@
 //! Starts and aborts a move of slots away from this shard. The duty `SlotMoves` proposes its steps.
 
+use std::time::Duration;
+
 use lc_catalogue::{Catalogue, Change, Command};
 use lc_core::Level;
 use lc_policy::{MoveStep, SlotMove, SlotSet};
@@ -11,6 +13,12 @@ use crate::admin::Refusal;
 /// Makes the checks of [`start`], and changes nothing.
 pub(crate) async fn check(node: &Node, to: u16, slots: &SlotSet) -> Result<(), Refusal> {
     poll_missing(node).await;
+    // The leader stores a new shard a moment after the nodes have found it.
+    let is_stored = || node.control_plane.catalogue().sharding().is_none_or(|it| it.others.contains_key(&to));
+    let deadline = node.now() + STORING_MAX;
+    while !is_stored() && to != node.shard_number() && node.now() < deadline {
+        tokio::time::sleep(STORING_MAX / 100).await;
+    }
     let catalogue = node.control_plane.catalogue();
     let (id, pause_ms_max) = (catalogue.slot_moves().next_id(node.right_ms()), SlotMove::PAUSE_MS_DEFAULT);
     let change = Change::SlotMove(MoveStep::Begin { id, to, slots: slots.clone(), pause_ms_max });
@@ -35,10 +43,10 @@ pub(crate) async fn start(node: &Node, to: u16, slots: SlotSet, pause_ms_max: u6
     propose(node, MoveStep::Begin { id, to, slots, pause_ms_max }).await.map(|()| id)
 }
 
-/// Aborts the running move, unless it is committed. If the future is dropped, it may still be aborted.
+/// Aborts the running move. A committed one stops waiting for the archives. If the future is dropped, it may still be aborted.
 pub(crate) async fn abort(node: &Node) -> Result<(), Refusal> {
     let Some(id) = node.control_plane.catalogue().slot_moves().running.as_ref().map(|it| it.id) else { return Ok(()) };
-    propose(node, MoveStep::Abort { id, why: "an operator has aborted the move".to_owned() }).await
+    propose(node, MoveStep::Abort { id, why: SlotMove::CANCELLED.to_owned() }).await
 }
 
 /// Logs each phase of a move once.
@@ -55,3 +63,5 @@ async fn propose(node: &Node, step: MoveStep) -> Result<(), Refusal> {
     node.control_plane.wait_for(answer.version).await;
     Ok(())
 }
+
+const STORING_MAX: Duration = Duration::from_secs(3);

@@ -137,8 +137,10 @@ impl Act<'_> {
         }
     }
 
-    fn is_field_timer(&self) -> bool {
-        matches!(self.op, Op::Expire { at_ms, .. } if lc_crdt::FieldTimer::decode(*at_ms).is_some())
+    /// Whether this is a field timer, and whether it is a carried expiry. Each replaces only its own kind.
+    fn expiry_kind(&self) -> (bool, bool) {
+        let at_ms = if let Op::Expire { at_ms, .. } = self.op { *at_ms } else { None };
+        (lc_crdt::FieldTimer::decode(at_ms).is_some(), lc_crdt::CarriedExpiry::decode(at_ms).is_some())
     }
 
     /// Whether this op takes away a choice of expiry or a field timer of a key, if its write saw it.
@@ -148,7 +150,7 @@ impl Act<'_> {
                 at.kind == Kind::String && at.key == *of
             }
             Op::Delete { key, .. } => key == of,
-            Op::Expire { key, .. } => key == of && self.is_field_timer() == target.is_field_timer(),
+            Op::Expire { key, .. } => key == of && self.expiry_kind() == target.expiry_kind(),
             Op::Clear { .. } => true,
             Op::Add { .. }
             | Op::Remove { .. }
@@ -199,7 +201,7 @@ impl Expected {
             | Op::Collapse { value, expires_ms, .. } => {
                 let replaced = at.kind == Kind::String
                     && acts.iter().any(|other| {
-                        matches!(other.op, Op::Expire { .. }) && !other.is_field_timer() && other.saw(act)
+                        matches!(other.op, Op::Expire { .. }) && other.expiry_kind() == (false, false) && other.saw(act)
                     });
                 let expires = if replaced || at.kind != Kind::String { None } else { *expires_ms };
                 contents.values.insert(act.entry.dot, (value.clone(), expires, replaced));

@@ -42,7 +42,7 @@ fn undone(
         entry
             .ops
             .iter()
-            .any(|op| matches!(op, Op::Expire { key: of, at_ms } if of == key && lasts(*at_ms) && !is_timer(op)))
+            .any(|op| matches!(op, Op::Expire { key: of, at_ms } if of == key && lasts(*at_ms) && !lc_db::is_bookkeeping(op)))
     };
     let unknown = |entry: &&&Entry| !removal.stamp().saw(entry.dot) && !entry.stamp().saw(removal.dot);
     let told = |entry: &&&Entry| acknowledged.contains(&entry.dot);
@@ -75,7 +75,7 @@ fn undone(
 fn had_ended(written: &Entry, key: &Bytes, prolonged: &Entry, entries: &[&Entry]) -> bool {
     let end_in = |entry: &Entry| {
         entry.ops.iter().find_map(|op| match op {
-            Op::Expire { key: of, at_ms } if of == key && !is_timer(op) => Some(*at_ms),
+            Op::Expire { key: of, at_ms } if of == key && !lc_db::is_bookkeeping(op) => Some(*at_ms),
             _ => None,
         })
     };

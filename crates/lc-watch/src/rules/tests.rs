@@ -28,6 +28,12 @@ fn a_calm_node_has_no_alarm() {
 }
 
 #[test]
+fn an_erasure_may_take_ten_minutes() {
+    let after = |deleting_ms| told(&Reading { deleting_ms, ..calm() }, QUIET);
+    assert_eq!((after(599_999), after(600_000)), (vec![], vec!["erasure Warning".to_owned()]));
+}
+
+#[test]
 fn lag_is_that_of_the_slowest_reachable_node() {
     let of = |one, other| of_peers(vec![peer(2, "oslo", true, Some(one)), peer(3, "oslo", true, Some(other))]);
     assert_eq!(of(100, 30_000), ["lag:oslo Warning"]);

@@ -28,7 +28,7 @@ use serde_json::json;
 use self::from_archive::Selection;
 use self::report::{notes, report, warn_of_divided};
 use self::shards::Part;
-pub use self::shards::{missing_archive, on_spare};
+pub use self::shards::{divided_by, missing_archive, on_spare};
 use self::timeline_choice::Wanted;
 use super::erase::list;
 use crate::Error;

@@ -115,6 +115,7 @@ impl Watcher {
         self.survey.complete(&mut reading);
         reading.archive = self.archiver.as_deref().map(Archiver::reading);
         reading.databases = super::sql::readings(&self.sql);
+        reading.deleting_ms = deleting_ms(&self.node);
         reading.invalid_indexes = self.sql.invalid_indexes();
         let news = state.watch.step(&reading);
         news.iter().for_each(log);
@@ -254,6 +255,14 @@ impl Watcher {
             tables: tables.collect(),
         }
     }
+}
+
+/// The age of the oldest erasure that has yet to delete its keys. A remote region can delay that for weeks by design.
+fn deleting_ms(node: &Arc<Node>) -> u64 {
+    let catalogue = lc_node::SqlNode(node.clone()).catalogue();
+    let is_connected = catalogue.active_nodes().all(|it| it.remote.is_none());
+    let deleting = catalogue.erasures().iter().filter(|it| is_connected && it.is_fenced() && it.ended_ms.is_none());
+    deleting.map(|it| node.right_ms().saturating_sub(it.requested_ms)).max().unwrap_or(0)
 }
 
 fn log(news: &News) {

@@ -41,7 +41,7 @@ impl Inside for Operated {
 
     fn health(&self) -> Result<(), String> {
         let status = self.node.status();
-        if status.takes_writes { self.node.bucket_outage().map_or(Ok(()), Err) } else { Err(status.trouble) }
+        if status.takes_writes { lc_node::write_obstacle(&self.node).map_or(Ok(()), Err) } else { Err(status.trouble) }
     }
 
     fn serves_reads(&self) -> Result<(), String> {

@@ -62,7 +62,7 @@ pub const ALARM_ACTIVE: Metric = gauge(
     name: "AlarmActive",
     severity: Severity::Warning,
     // The other alarms have rules of their own.
-    condition: "{}{kind=~\"conflicts|merge-function|invalid-index|sql-.*|packet-loss|config|webhook|archive-lag|canary|probe|drain|remote\"} == 1",
+    condition: "{}{kind=~\"conflicts|merge-function|erasure|invalid-index|sql-.*|packet-loss|config|webhook|archive-lag|canary|probe|drain|remote\"} == 1",
     lasts: "0m",
     text: "has the alarm {{ $labels.alarm }}: see `lightcone alarms`",
 });

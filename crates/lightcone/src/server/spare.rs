@@ -8,7 +8,7 @@ use std::time::Duration;
 use lc_catalogue::growth::Spare;
 use lc_env::{Disk, RealDisk};
 use lc_net::{Identity, NodeName, SigningRequest};
-use lc_node::growth::standby::{self, Phase, Role, Settings, Standby};
+use lc_node::growth::standby::{self, Divided, Phase, Role, Settings, Standby};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -156,6 +156,16 @@ impl Machine {
 impl Standby for Machine {
     fn missing_archive(&self, archive: Option<&Value>, plan: &lc_catalogue::RestorePlan) -> Option<String> {
         crate::commands::restore::missing_archive(&self.config_file, archive, plan)
+    }
+
+    fn divided(
+        &self,
+        archive: Option<&Value>,
+        plan: &lc_catalogue::RestorePlan,
+        archived: lc_backup::Vector,
+    ) -> Result<Divided, String> {
+        crate::commands::restore::divided_by(&self.config_file, archive, plan, archived)
+            .map_err(|error| error.to_string())
     }
 
     fn config(&self) -> &lc_node::Config {

@@ -136,7 +136,9 @@ fn a_region_lost_with_the_majority_is_removed_and_refused_when_it_comes_back() {
     assert!(health.contains("it was removed from the cluster"), "{health}");
     let refused = world.ask(1, "SET alone again");
     assert!(refused.starts_with('-') && refused.contains("removed from the cluster"), "{refused}");
-    assert!(world.ask(1, "GET alone").contains("precious"), "it still reads what it has");
+    assert!(world.ask(1, "GET alone").starts_with("-UNAVAILABLE"), "an erasure would not reach its records");
+    let (done, said) = world.operate(1, &["changes", "default", "--snapshot"]);
+    assert!(!done && said.contains("removed"), "{said}");
     let (done, said) = world.operate(1, &["stranded", "export"]);
     let lines: Vec<&str> = said.lines().filter(|line| line.starts_with('{')).collect();
     assert!(done && lines.len() == 1, "{said}");

@@ -1,4 +1,6 @@
-//! Holds back the stranded writes whose replay would break the order of their keys' writes. A node sees one write at a time.
+//! Holds back the stranded writes whose replay would break the order of their keys' writes.
+//!
+//! A node does so for a single replay, but has to read its whole list for that.
 
 use std::collections::{HashMap, HashSet};
 

@@ -4,7 +4,6 @@ use lc_core::Dot;
 use lc_crdt::Merge;
 
 use crate::arguments::Args;
-use crate::context::dot_text;
 use crate::expiry_arguments::expiry;
 use crate::{Arity, Command, Context, Error, Expiry, Group, KeySpec, Reply, Run, Txn};
 
@@ -22,11 +21,11 @@ pub(crate) static COMMAND: Command = Command {
 };
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let (key, context, value) = (args[0], Context::parse(args[1])?, args[2]);
+    let (key, context, value) = (args[0], Context::parse(args[1])?.unless_moved(&txn.view(), args[0]), args[2]);
     let expiry = expiry_alone(&args[3..], txn.now_ms())?;
     check_seen(txn, &context)?;
     let head = txn.view().head_for_context(key)?;
-    let now = Context::of(&head);
+    let now = Context::of(&txn.view(), key, &head);
     let is_named = |dot: &Dot| context.dots().binary_search(dot).is_ok();
     if head.string.counts.is_empty() {
         // A named value that is missing here was replaced earlier; every region that receives this entry has that
@@ -61,7 +60,7 @@ fn check_seen(txn: &Txn<'_>, context: &Context) -> Result<(), Error> {
         Some(dot) => Err(Error::Behind(format!(
             "the context includes write {}, which this region has not received yet; resume the session that read it, \
                 or retry",
-            dot_text(*dot)
+            context.text_of(*dot)
         ))),
     }
 }
@@ -71,7 +70,7 @@ pub(crate) fn over_all(txn: &mut Txn<'_>, key: &[u8], value: &[u8], expiry: Expi
     let head = txn.view().head_for_context(key)?;
     let counted = !head.string.counts.is_empty();
     if *txn.merge_of(key) == Merge::Siblings && !counted {
-        return txn.resolve(key, Context::of(&head).dots(), value, expiry);
+        return txn.resolve(key, Context::of(&txn.view(), key, &head).dots(), value, expiry);
     }
     // Under a rule that replaces single values, increments can only remain from a time when the table was typed.
     if counted && head.string.siblings.len() > 1 && !txn.merge_of(key).keeps_types() {

@@ -2,11 +2,9 @@
 //! values that a later write may replace.
 
 use bytes::Bytes;
-use lc_core::Dot;
-use lc_crdt::{Head, Sibling};
+use lc_crdt::Sibling;
 
 use crate::arguments::Args;
-use crate::context::dot_text;
 use crate::{Arity, Command, Context, Error, Group, KeySpec, Reply, Run, View};
 
 pub(crate) static SIBLINGS: Command = Command {
@@ -41,15 +39,20 @@ fn siblings(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let key = args[0];
     let head = view.head_for_context(key)?;
     let leader = view.merge_of(key).winner_and_losers(&head.string.siblings).map(|(winner, _)| winner);
-    let mut values = Vec::new();
+    let (context, mut values) = (Context::of(view, key, &head), Vec::new());
+    let value = |sibling: &Sibling| shown(sibling.value.clone(), context.text_of(sibling.dot), sibling.hlc.ms() as i64);
     if !head.string.counts.is_empty() {
-        values.push(counted(view, key, &head, leader)?);
+        values.push(counted(
+            view.string(key)?.unwrap_or_default(),
+            &context,
+            leader.map(|at| &head.string.siblings[at]),
+        ));
     } else if let Some(leader) = leader {
         values.push(value(&head.string.siblings[leader]));
     }
     let others = head.string.siblings.iter().enumerate().filter(|(at, _)| Some(*at) != leader);
     values.extend(others.map(|(_, sibling)| value(sibling)));
-    Ok(Reply::Array(vec![Reply::bulk(Context::of(&head).to_string()), Reply::Array(values)]))
+    Ok(Reply::Array(vec![Reply::bulk(context.to_string()), Reply::Array(values)]))
 }
 
 fn record(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
@@ -60,23 +63,15 @@ fn record(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     Ok(Reply::Array(vec![value, values, Reply::Int(left_ms.unwrap_or(-2))]))
 }
 
-fn value(sibling: &Sibling) -> Reply {
-    shown(sibling.value.clone(), sibling.dot, sibling.hlc.ms() as i64)
-}
-
 /// The entry of a counter: the leading value with all increments, which have no time of their own.
-fn counted(view: &View<'_>, key: &[u8], head: &Head, leader: Option<usize>) -> Result<Reply, Error> {
-    let text = view.string(key)?.unwrap_or_default();
-    if let Some(leader) = leader {
-        let sibling = &head.string.siblings[leader];
-        return Ok(shown(text, sibling.dot, sibling.hlc.ms() as i64));
-    }
-    let latest = Context::of(head).dots().last().copied().expect("the caller saw increments");
-    Ok(shown(text, latest, -1))
+fn counted(text: Bytes, context: &Context, leader: Option<&Sibling>) -> Reply {
+    let latest = || (context.dots().last().copied().expect("the caller saw increments"), -1);
+    let (dot, ms) = leader.map_or_else(latest, |sibling| (sibling.dot, sibling.hlc.ms() as i64));
+    shown(text, context.text_of(dot), ms)
 }
 
-fn shown(value: Bytes, dot: Dot, ms: i64) -> Reply {
-    Reply::Array(vec![Reply::Bulk(value), Reply::bulk(dot_text(dot)), Reply::Int(ms)])
+fn shown(value: Bytes, dot: String, ms: i64) -> Reply {
+    Reply::Array(vec![Reply::Bulk(value), Reply::bulk(dot), Reply::Int(ms)])
 }
 
 #[cfg(test)]

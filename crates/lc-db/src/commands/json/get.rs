@@ -76,6 +76,9 @@ fn options<'a>(view: &View<'_>, words: Args<'a>) -> Result<(Layout<'a>, Vec<Path
             _ if is(word, "space") => layout.space = words.next().ok_or(Error::Syntax)?,
             // Clients of the first RedisJSON send this. Only necessary escapes are ever used.
             _ if is(word, "noescape") => {}
+            _ if is(word, "format") && words.len() > 0 => {
+                return Err(Error::caller("the option FORMAT is not supported"));
+            }
             _ if paths.len() == PATHS_MAX => return Err(Error::caller(format!("more than {PATHS_MAX} paths"))),
             _ => {
                 view.charge(word.len() / 8)?;

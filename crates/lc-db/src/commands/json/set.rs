@@ -50,7 +50,8 @@ pub(crate) static MERGE: Command = Command {
     arity: Arity::Exactly(3),
     syntax: "key path value",
     summary: "Applies a JSON merge patch (RFC 7396) to the values at a path. A null member of the patch removes a member.",
-    concurrent: "Merges as a JSON.SET or JSON.DEL of each member in the patch.",
+    concurrent: "Merges as a JSON.SET or JSON.DEL of each member in the patch. Objects that concurrent patches create at \
+        one path are merged too.",
     run: Run::Write(|txn, args| Assignment::parse(txn, args, Mode::Merge)?.run(txn)),
     ..SET
 };
@@ -61,7 +62,7 @@ pub(crate) static DEL: Command = Command {
     syntax: "key [path]",
     summary: "Removes the values at a path, and returns their number. Removing the root deletes the key.",
     concurrent: "Removes only the values that this region has seen. A concurrent write survives, with the objects and \
-        arrays around it.",
+        arrays around it, unless it is inside a removed array element.",
     run: Run::Write(del),
     ..SET
 };
@@ -105,6 +106,7 @@ impl<'a> Assignment<'a> {
             (false, ..) | (true, Some(_), Mode::Merge) => {
                 txn.edit_json(self.key, &mut |edit, root| self.plan(edit, root))?.ok_or_else(not_at_root)?
             }
+            (true, None, Mode::Merge) => txn.create_json_from_patch(self.key, &self.value).map(|()| true)?,
             (true, ..) => txn.set_json(self.key, &self.value).map(|()| true)?,
         };
         Ok(if is_written { Reply::OK } else { Reply::Nil })
@@ -112,6 +114,9 @@ impl<'a> Assignment<'a> {
 
     /// Returns whether the path and the mode allow a write.
     fn plan(&self, edit: &mut Edit<'_>, root: &Rc<Item>) -> Result<bool, Error> {
+        if self.mode == Mode::Merge {
+            edit.begin_patch();
+        }
         let items = outermost(edit.document, root, &self.path)?;
         match (items.is_empty(), self.mode) {
             (true, Mode::IfPresent) | (false, Mode::IfAbsent) => Ok(false),

@@ -15,13 +15,13 @@ pub(crate) static PUBLISH: Command = Command {
     summary: "Sends a message to the subscribers in every region that the placement of the channel's table allows. \
         Returns the number of subscribers known to this node.",
     concurrent: "",
-    run: Run::Session(|session, host, args| Ok(publish(host, false, args, session.database()))),
+    run: Run::Session(|session, host, args| publish(host, false, args, session.database())),
 };
 
 pub(crate) static SPUBLISH: Command = Command {
     name: "spublish",
     summary: "PUBLISH to a sharded channel.",
-    run: Run::Session(|session, host, args| Ok(publish(host, true, args, session.database()))),
+    run: Run::Session(|session, host, args| publish(host, true, args, session.database())),
     ..PUBLISH
 };
 
@@ -52,8 +52,9 @@ pub(crate) fn message(is_sharded: bool, args: Args<'_>, database: u8) -> Message
     Message { is_sharded, channel: Bytes::copy_from_slice(args[0]), payload: Bytes::copy_from_slice(args[1]), database }
 }
 
-fn publish(host: &dyn Host, is_sharded: bool, args: Args<'_>, database: u8) -> Reply {
-    Reply::count(host.publish(message(is_sharded, args, database)))
+fn publish(host: &dyn Host, is_sharded: bool, args: Args<'_>, database: u8) -> Result<Reply, Error> {
+    host.check_is_member()?;
+    Ok(Reply::count(host.publish(message(is_sharded, args, database))))
 }
 
 fn pubsub(host: &dyn Host, args: Args<'_>) -> Result<Reply, Error> {

@@ -15,12 +15,13 @@ use super::{run, with};
 const DOCUMENT: &str = r#"{"n":1,"o":{"n":2,"l":[3]},"l":[{"n":4},5,6,7,8,9,1,2,3,4,5,6,7,8,9,1]}"#;
 const PATHS: [&str; 11] = ["$", "$.n", "$.o", "$.o.n", "$.o.x", "$.l", "$.l[0]", "$.l[0].n", "$.l[-1]", "$..l", "$..n"];
 /// `#` stands for a number that no other command writes.
-const COMMANDS: [&str; 13] = [
+const COMMANDS: [&str; 14] = [
     "JSON.SET d P #",
     r##"JSON.SET d P "#""##,
     r#"JSON.SET d P {"n":#,"o":{},"l":[{}]}"#,
     "JSON.SET d P [#]",
     r#"JSON.MERGE d P {"x":[#],"n":null}"#,
+    r#"JSON.MERGE d P {"x":{"n":#,"l":[#]}}"#,
     "JSON.ARRAPPEND d P #",
     "JSON.ARRINSERT d P 0 [#]",
     "JSON.ARRINSERT d P 1 #",
@@ -87,6 +88,11 @@ fn the_ledger_has_whole_writes_in_either_order() {
         ("SET d $ {}", "NUMINCRBY d $.o.n 5", "$.o.n=+5"),
         ("SET d $.n null", "NUMINCRBY d $.n 5", "$.n=+5"),
         ("DEL d", "SET d $.o.n 7", ""),
+        ("SET d $.l[0] {}", "SET d $.l[0].n 7", "$.l[#02000000].n=7"),
+        ("SET d $.l[1] 7", "NUMINCRBY d $.l[1] 1", ""),
+        (r#"MERGE d $.x {"a":{"b":1},"c":2}"#, r#"MERGE d $.x {"a":{"b":3},"e":4}"#, "$.x.a.b=1"),
+        (r#"MERGE d $.x {"a":[1,2]}"#, r#"MERGE d $.x {"a":[3]}"#, "$.x.a=[1,2]"),
+        (r#"MERGE d $.x {"a":{"b":1}}"#, "SET d $.x {}", r#"$.x={"a":{"b":1}}"#),
     ] {
         let mut regions = regions();
         regions[1].now_ms += 10;
@@ -131,11 +137,20 @@ proptest! {
             regions[*writer].now_ms += ms;
             run(&mut regions[*writer], &line.replace('#', &number.to_string()));
         }
+        // A removal takes the changes inside an element with it.
+        let is_in_element = |line: &String| ["$.l[", "$..n"].iter().any(|path| line.contains(path));
+        let removes = |line: &String| ["ARRPOP", "ARRTRIM", "DEL", "CLEAR"].iter().any(|name| line.contains(name));
+        let may_vanish = |number: usize| {
+            steps.get(number - 1000).is_some_and(|(writer, _, line)| {
+                is_in_element(line) && steps.iter().any(|(other, _, line)| other != writer && removes(line))
+            })
+        };
         let written = regions.each_mut().map(|region| run(region, "JSON.GET d")).join(" ");
         settle(&mut regions.each_mut());
         for order in [[0, 1, 2], [2, 1, 0], [1, 2, 0]] {
             let kept = run(&mut regions[0], "JSON.GET d") + &ledger(&regions, order);
-            for number in (1000..1020).map(|number| number.to_string()).filter(|number| written.contains(number)) {
+            let numbers = (1000..1020).filter(|number| !may_vanish(*number)).map(|number| number.to_string());
+            for number in numbers.filter(|number| written.contains(number)) {
                 assert!(kept.contains(&number), "{number} is not in {kept}");
             }
         }

@@ -67,6 +67,7 @@ impl Part {
             }
             Op::RemoveSpan { kind: Kind::Group, .. } => Part::Head(Some(Kind::Stream)),
             Op::Expire { at_ms, .. } if lc_crdt::EvictionMarker::describes_write(*at_ms) => return None,
+            Op::Expire { at_ms, .. } if lc_crdt::CarriedExpiry::decode(*at_ms).is_some() => return None,
             Op::Expire { .. } => Part::Head(None),
             _ => Part::Whole,
         })

@@ -79,7 +79,7 @@ impl ReplayHistory {
 
     fn has_later_expiry(&self, member: &Member, key: &[u8], entry: &Entry) -> Result<bool, Error> {
         let expiries = head_of(member, key)?.map(|head| head.expiry).unwrap_or_default();
-        let mut of_key = expiries.iter().filter(|it| !it.is_field_timer());
+        let mut of_key = expiries.iter().filter(|it| !it.is_field_timer() && it.carried().is_none());
         Ok(of_key.any(|expiry| self.is_unseen(entry, expiry.hlc, expiry.dot)))
     }
 

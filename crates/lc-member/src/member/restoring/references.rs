@@ -1,11 +1,11 @@
 //! Checks the references by which entries rely on other shards, so that a restore divides no transaction.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use bytes::Bytes;
 use lc_core::wire::Malformed;
 use lc_core::{Dot, VersionVector};
-use lc_crdt::{Entry, Note, Reference};
+use lc_crdt::{Entry, Note, Op, Reference};
 
 use super::cut::Cut;
 
@@ -40,6 +40,10 @@ pub struct Survey {
     pub has_references: bool,
     /// The earliest of them that rely on more than the shards have reached, with their times in Unix ms.
     pub unmet: BTreeSet<(u64, Dot)>,
+    /// The keys that other shards have locked for a write, each with the time of that entry.
+    locked: BTreeMap<Bytes, u64>,
+    /// The latest such locks that have ended, with both times.
+    unlocked: VecDeque<(Bytes, u64, u64)>,
 }
 
 impl Survey {
@@ -48,8 +52,8 @@ impl Survey {
 
     /// Surveys the entries before a time.
     pub fn new(before_ms: Option<u64>, shards: BTreeMap<u16, Reached>) -> Survey {
-        let (vector, unmet) = Default::default();
-        Survey { cut: Cut::before(before_ms), shards, vector, has_references: false, unmet }
+        let (vector, unmet, locked, unlocked) = Default::default();
+        Survey { cut: Cut::before(before_ms), shards, vector, has_references: false, unmet, locked, unlocked }
     }
 
     /// Takes the next entry of the log.
@@ -64,10 +68,31 @@ impl Survey {
             if self.unmet.len() > Survey::UNMET_MAX {
                 self.unmet.pop_last();
             }
+            entry.ops.iter().for_each(|op| self.follow_lock(op, entry.time().ms()));
         }
         Ok(())
     }
+
+    /// The keys that other shards have locked for a write, with the times at which each lock began and ended, Unix ms.
+    pub fn locks(&self) -> impl Iterator<Item = (&[u8], u64, u64)> {
+        let open = self.locked.iter().map(|(key, from_ms)| (&key[..], *from_ms, u64::MAX));
+        open.chain(self.unlocked.iter().map(|(key, from_ms, until_ms)| (&key[..], *from_ms, *until_ms)))
+    }
+
+    fn follow_lock(&mut self, op: &Op, ms: u64) {
+        let Some((key, is_locked)) = lc_db::lock_across_shards(op) else { return };
+        // A copy, because the key is a slice of a whole segment.
+        let key = Bytes::copy_from_slice(key);
+        if is_locked {
+            self.locked.entry(key).or_insert(ms);
+        } else if let Some(from_ms) = self.locked.remove(&key) {
+            self.unlocked.drain(..self.unlocked.len().saturating_sub(UNLOCKED_MAX));
+            self.unlocked.push_back((key, from_ms, ms));
+        }
+    }
 }
+
+const UNLOCKED_MAX: usize = 100_000;
 
 #[cfg(test)]
 mod tests {

@@ -118,6 +118,9 @@ impl Member {
 /// Whether this node may show the keys to the reader.
 #[inline]
 fn check(member: &Member, Read { keys, reader, .. }: &Read<'_>) -> Result<(), Error> {
+    if member.health.is_removed && matches!(reader, Reader::Client(_) | Reader::Quorum(_)) {
+        return Err(Error::removed_node());
+    }
     match reader {
         Reader::Client(_) | Reader::System => member.check_read(keys)?,
         Reader::Quorum(_) => {

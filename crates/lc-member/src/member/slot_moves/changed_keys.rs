@@ -7,11 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{
-    Cell, Head, Kind, RowError, RowKind, element_of, element_prefix, head_of, head_row, head_span, key_of_row,
+    Cell, Head, Kind, RowError, RowKind, Rows, element_of, element_prefix, head_of, head_row, head_span, key_of_row,
 };
 use lc_db::portable::{Cursor, is_portable};
 use lc_policy::{SlotMove, SlotSet, Table, Tables, slot_of};
 
+use super::slot_index::hash_of;
 use crate::member::storage::records::Records;
 
 /// The part of a key that the target lacks.
@@ -108,8 +109,35 @@ fn shape_of(head: Option<&Bytes>) -> Option<bool> {
     Some(!head.string.is_empty())
 }
 
-/// One tick's part of a scan of all heads: the wanted keys, and the row at which to continue.
+/// One tick's part of a search for the keys of some slots: the wanted keys, and the row at which to continue.
 pub(super) fn next_keys(
+    records: &Records,
+    (slots, from): (&SlotSet, &[u8]),
+    is_wanted: impl Fn(&[u8]) -> bool,
+) -> Result<(Vec<Bytes>, Option<Vec<u8>>), RowError> {
+    let Some(index) = &records.slot_index else { return scan_keys(records, from, is_wanted) };
+    let Some(hashes) = index.hashes(slots, hash_of(from), LOOKUPS_MAX) else {
+        return Ok((Vec::new(), Some(from.to_vec())));
+    };
+    let (mut keys, mut next) = (Vec::new(), None);
+    let (scanned, fetches) = lc_store::without_waiting(|| {
+        let look_up = |hash: &u32| {
+            let (start, end) = (head_span(*hash).0, hash.checked_add(1).map(|next| head_span(next).0));
+            let scanned = records.scan(from.max(&start), end.as_ref().unwrap_or(&head_span(0).1), &mut |row, _| {
+                keys.extend(Some(head_of(row)).filter(|key| is_wanted(key)).map(Bytes::copy_from_slice));
+                true
+            });
+            next = end.filter(|_| hashes.len() == LOOKUPS_MAX);
+            scanned
+        };
+        // All are tried, so that the rows of a bucket are fetched together.
+        hashes.iter().map(look_up).fold(Ok(()), Result::and)
+    });
+    if fetches.is_empty() { scanned.map(|()| (keys, next)) } else { Err(RowError::Cold) }
+}
+
+/// Like [`next_keys`], by a scan of all heads.
+fn scan_keys(
     records: &Records,
     from: &[u8],
     is_wanted: impl Fn(&[u8]) -> bool,
@@ -139,3 +167,4 @@ const CELL_OVERHEAD_BYTES: usize = 64;
 /// One tick scans 8,192 other keys or 1,024 wanted ones, in a few milliseconds.
 const SCANNED_MAX: u64 = 8192;
 const WANTED_COST: u64 = 7;
+const LOOKUPS_MAX: usize = 512;

@@ -49,7 +49,7 @@ pub(super) fn step(member: &mut Member, wall_ms: u64, running: &SlotMove) {
     }
     let from = deletion.next.get_or_insert_with(|| lc_crdt::head_span(0).0);
     let is_deleted = |key: &[u8]| running.has(key) && member.tables.may_hold(&settings.region, key);
-    if let Ok((keys, next)) = next_keys(&member.records, from, is_deleted) {
+    if let Ok((keys, next)) = next_keys(&member.records, (&running.slots, from), is_deleted) {
         member.remove_in_background(wall_ms, Keys(keys, next));
     }
 }

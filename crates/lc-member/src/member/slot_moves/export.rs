@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use lc_core::NodeId;
-use lc_crdt::Address;
+use lc_core::{Level, NodeId};
+use lc_crdt::{Address, KeyUsage, LastUse, Op};
 use lc_db::portable::{self, Cursor, Piece};
 use lc_db::{Error, View};
 use lc_policy::{MovePhase, SlotMove, slot_of};
@@ -13,7 +13,7 @@ use lc_repl::Time;
 use super::changed_keys::{BYTES_MAX, Unsent, next_keys};
 use super::has_rows_of;
 use super::message::{Batch, Message, Receipt};
-use crate::member::shard_messages::Recipient;
+use crate::member::shard_messages::{self, Recipient};
 use crate::{Member, Outgoing};
 
 #[derive(Default)]
@@ -107,7 +107,7 @@ impl Export {
 
     fn next_batch(&mut self, member: &mut Member, now: Time, running: &SlotMove) {
         // Locked rows, and those that a bucket has yet to deliver, are read in a later tick.
-        let is_read = self.refill(member).and_then(|()| self.read_queue(member)).is_ok();
+        let is_read = self.refill(member, running).and_then(|()| self.read_queue(member, running)).is_ok();
         let is_idle = self.queue.is_empty()
             && member.records.moving.as_ref().is_some_and(|it| it.unscanned.is_none() && it.bytes == 0);
         // The last batch is sent even if it is empty: a target that does not answer must not get the slots.
@@ -122,10 +122,12 @@ impl Export {
     }
 
     /// Continues the scan, or begins a round if the scan is complete or many changes are waiting.
-    fn refill(&mut self, member: &mut Member) -> Result<(), Error> {
+    fn refill(&mut self, member: &mut Member, running: &SlotMove) -> Result<(), Error> {
         let Some(changed) = member.records.moving.as_ref().filter(|_| self.queue.is_empty()) else { return Ok(()) };
         let from = changed.unscanned.as_ref().filter(|_| changed.bytes < BYTES_MAX / 4);
-        let scanned = from.map(|from| next_keys(&member.records, from, |key| changed.is_exported(&member.tables, key)));
+        let scanned = from.map(|from| {
+            next_keys(&member.records, (&running.slots, from), |key| changed.is_exported(&member.tables, key))
+        });
         let Some(changed) = &mut member.records.moving else { return Ok(()) };
         (self.queue, self.rounds) = match scanned.transpose()? {
             Some((keys, next)) => {
@@ -137,15 +139,18 @@ impl Export {
         Ok(())
     }
 
-    fn read_queue(&mut self, member: &Member) -> Result<(), Error> {
+    fn read_queue(&mut self, member: &Member, running: &SlotMove) -> Result<(), Error> {
         let view = View::new(&member.records, member.passes.mover.now_ms, 0).under(&member.tables);
         let view = view.with_quotas(Some(member.passes.quotas.context()));
         let (mut encoded, mut ops) = (Vec::new(), 0);
         while let Some(mut first) = self.queue.first_entry().filter(|_| encoded.len() < BATCH_BYTES && ops < BATCH_OPS)
         {
             let key = first.key().clone();
-            let (piece, has_more) = lc_store::without_waiting(|| next_piece(&view, key, first.get_mut())).0?;
+            let (mut piece, has_more) =
+                lc_store::without_waiting(|| next_piece(&view, key.clone(), first.get_mut())).0?;
             if !has_more {
+                let has_value = !matches!(piece.ops.last(), None | Some(Op::Delete { .. } | Op::Remove { .. }));
+                piece.ops.extend(last_use(member, running, key).filter(|_| has_value));
                 first.remove();
             }
             piece.encode(&mut encoded);
@@ -154,6 +159,13 @@ impl Export {
         }
         Ok(())
     }
+}
+
+/// The op that keeps a cached key's place in the order of eviction.
+fn last_use(member: &Member, running: &SlotMove, key: Bytes) -> Option<Op> {
+    let (at_ms, frequency) = member.records.cache_index.as_ref()?.of_key(&key, member.passes.mover.now_ms)?;
+    let is_read = shard_messages::level_of(member, running.peer) >= Some(Level::APPLICATIONS);
+    (is_read && at_ms > 0).then(|| Op::Expire { key, at_ms: LastUse { at_ms, frequency }.encode() })
 }
 
 /// Takes the next piece of a key, and tells whether another follows. After an error the same piece is next.

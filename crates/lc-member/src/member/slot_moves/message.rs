@@ -44,6 +44,11 @@ pub(super) struct Receipt {
 }
 
 impl Message {
+    /// The other shard may be below the level of `skips_archives`, and records that for itself.
+    pub(super) fn record(ours: &SlotMove) -> Message {
+        Message::Record(Box::new(SlotMove { skips_archives: false, ..ours.clone() }))
+    }
+
     pub(super) fn send(&self, member: &mut Member, now: Time, to: Recipient, out: &mut Vec<Outgoing>) {
         let (body, label) = match self {
             Message::Record(record) => (json(RECORD, record), Label::Metadata),

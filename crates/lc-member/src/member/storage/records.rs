@@ -112,6 +112,8 @@ pub(crate) struct Records {
     tracking: Option<tracking::Tracking>,
     /// Set while this node exports moving slots.
     pub moving: Option<Box<ChangedKeys>>,
+    /// Set while slots move, and for a while afterwards.
+    pub slot_index: Option<Box<crate::member::slot_moves::SlotIndex>>,
     range_counts: RangeCounts,
     pub cache_index: Option<CacheIndex>,
     /// Set at every use of a row, so that a long command keeps the node's lease.
@@ -244,6 +246,7 @@ impl Records {
             histories: Histories::of(region, &tables),
             tracking: None,
             moving: None,
+            slot_index: None,
             cache_index: CacheIndex::of(&tables, region, None),
             range_counts: RangeCounts::default(),
             progress: Progress::default(),
@@ -301,6 +304,7 @@ impl Records {
     pub(crate) fn miss(&mut self, missing: impl IntoIterator<Item = lc_core::Span>) {
         self.missing.add(missing);
         self.misses += 1;
+        self.slot_index = None;
         self.cache_index.iter_mut().for_each(CacheIndex::reset);
         self.invalidate_all();
         self.may_have_locks = true;
@@ -319,6 +323,7 @@ impl Records {
     /// The store was rebuilt. `was` and `is` are the digest and key count of all its rows before and after.
     pub(crate) fn rebuilt(&mut self, region: &str, was: (Digest, u64), is: (Digest, u64)) {
         self.table.forget_clean();
+        self.slot_index = None;
         self.cache_index.iter_mut().for_each(CacheIndex::reset);
         self.invalidate_all();
         let digest = Digest(self.digest.0.wrapping_sub(was.0.0).wrapping_add(is.0.0));
@@ -614,6 +619,9 @@ impl Records {
         }
         if kind == RowKind::Head {
             self.count_key(row, old, new);
+            if let Some(index) = self.slot_index.as_mut().filter(|_| old.is_none()) {
+                index.head_created(row);
+            }
             self.may_have_locks |= KeyClass::test(head_of(row), |class| class == KeyClass::Locks);
         }
         if row.starts_with(ENDS) {
@@ -791,9 +799,7 @@ pub(crate) fn expiry_owner(head: &Head) -> Option<ReplicaId> {
 
 /// The concurrent expiry times of a key, each with the dot of its write; `None` means no expiry.
 pub(crate) fn choices_of_end(head: &Head) -> impl Iterator<Item = (Option<u64>, Dot)> + '_ {
-    let of_values = head.string.siblings.iter().filter(|sibling| !sibling.expiry_replaced);
-    let of_values = of_values.map(|sibling| (sibling.expires_ms, sibling.dot));
-    of_values.chain(head.key_expiry().chain(head.orphaned_writes()).map(|choice| (choice.at_ms, choice.dot)))
+    head.expiry_times().chain(head.orphaned_writes().map(|choice| (choice.at_ms, choice.dot)))
 }
 
 /// Stepping over this many removed rows takes a few milliseconds.

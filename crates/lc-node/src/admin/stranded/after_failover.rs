@@ -29,6 +29,10 @@ impl Node {
         let response = loop {
             // Each attempt reads the write again, because an erasure may have changed it.
             let entry = self.stranded_write(table, id).await.and_then(replayable)?;
+            let keeps_order = attempt == 0 && !over && !check && body["in_order"] != true;
+            if keeps_order && listing::has_earlier_append(self, table, id, &entry).await? {
+                break replay::held_back(entry).response;
+            }
             let replay = Replay { id: id.to_owned(), over, check, watches_counters: attempt < ATTEMPTS / 2 };
             let outcome = match departure(&self.tables(), &entry) {
                 Some((slot, Departure::Move)) => replay.run_in_shard_of(self, slot, &entry).await?,

@@ -13,6 +13,7 @@ use tokio::sync::mpsc;
 
 use crate::changes::{ChangeFeed, Event, FeedError, FeedRequest, Role, WAIT_MAX, unavailable};
 use crate::shards::link::{FEED, FRAME_BYTES_MAX, Link};
+use crate::shards::stand_ins;
 use crate::{Node, task};
 
 #[derive(Serialize, Deserialize)]
@@ -92,7 +93,9 @@ pub(super) fn is_removed(node: &Node, shard: u16) -> bool {
 
 /// Sends this shard's pages to the node that has requested them, until the link or the feed fails.
 pub(in crate::shards) async fn serve(node: &Arc<Node>, mut link: Link, request: Bytes) -> io::Result<()> {
-    let error = match Local::open(node, &serde_json::from_slice(&request)?) {
+    let (request, region): (PartRequest, _) = (serde_json::from_slice(&request)?, link.peer.region().to_owned());
+    let is_allowed = || stand_ins::may_serve_table(node, &request.feed.table, &region);
+    let error = match if is_allowed() { Local::open(node, &request) } else { Err(GONE) } {
         Err(error) => error,
         Ok(mut local) => loop {
             let next = tokio::select! {
@@ -100,6 +103,7 @@ pub(in crate::shards) async fn serve(node: &Arc<Node>, mut link: Link, request: 
                 next = local.next() => next,
             };
             match next {
+                Ok(_) if !is_allowed() => break GONE,
                 Ok(page) => send(&mut link, Ok(page)).await?,
                 Err(error) => break error,
             }
@@ -119,10 +123,19 @@ impl Source {
         if is_in_shard(node, request.shard) {
             return Source::Local(Box::new(Local::open(node, request)?)).with_first_page().await;
         }
-        let (addresses, mut refusal) = (node.shards.map.read().addresses(request.shard, false), GONE);
-        for address in addresses {
+        let (mut addresses, mut refusal) = (node.shards.map.read().addresses(request.shard, false), GONE);
+        let near = addresses.len();
+        if !node.shards.map.read().is_here(request.shard) {
+            addresses.extend(stand_ins::find(node, request.shard).await.into_iter().map(|it| it.address));
+        }
+        for (at, address) in addresses.into_iter().enumerate() {
             let opened = async {
-                let (_, mut link) = node.link_in_region(vec![address]).await.or(Err(GONE))?;
+                let link = if at < near {
+                    node.link_in_region(vec![address]).await.map(|it| it.1)
+                } else {
+                    node.shard_link(&address).await
+                };
+                let mut link = link.or(Err(GONE))?;
                 link.put(FEED, |out| out.extend(serde_json::to_vec(request).unwrap_or_default()));
                 link.flush().await.or(Err(GONE))?;
                 Source::Remote(Box::new(link)).with_first_page().await

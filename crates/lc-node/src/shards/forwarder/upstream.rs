@@ -11,29 +11,31 @@ use lc_db::{CarriedScripts, Error};
 use super::check_not_removed;
 use crate::Node;
 use crate::shards::command_frames::{Call, Opening, Response};
-use crate::shards::invalidations;
 use crate::shards::link::{COMMANDS, FRAME_BYTES_MAX, Link};
+use crate::shards::{invalidations, notices, stand_ins};
 
 pub(super) struct Upstream {
     shard: u16,
     address: String,
+    /// The region of that node, if it is a stand-in.
+    pub other_region: Option<String>,
     /// The link, or why it broke.
     link: Result<Link, String>,
     /// Calls without a response.
     outstanding: usize,
     is_used: bool,
-    /// False for a shard of an earlier release, which would run a carried script's `SCRIPT LOAD` as the client.
-    takes_scripts: bool,
+    /// The shard's format level, if it is known.
+    level: Option<Level>,
     /// Whether the other end knows what the client's session has seen.
     pub has_session: bool,
 }
 
 impl Upstream {
-    /// Connects to a node of the shard in this region.
-    pub(super) async fn open(node: &Node, shard: u16) -> Result<Upstream, Error> {
+    /// Connects to a node of the shard in this region, or else to one that may execute most of these calls.
+    pub(super) async fn open(node: &Node, shard: u16, calls: &[&Call]) -> Result<Upstream, Error> {
         check_not_removed(node)?;
-        let addresses = node.shards.map.read().addresses(shard, false);
-        let (address, link) = node.link_in_region(addresses).await.map_err(|error| {
+        let allowed = |region: &str| calls.iter().filter(|call| may_send(node, call, Some(region))).count();
+        let (address, link) = stand_ins::link_to_shard(node, shard, allowed).await.map_err(|error| {
             node.shards.failed.fetch_add(1, Ordering::Relaxed);
             let region = &node.config.region;
             Error::Unavailable(format!(
@@ -43,24 +45,28 @@ impl Upstream {
         })?;
         let map = node.shards.map.read();
         let described = map.contacts.get(&address).and_then(|contact| contact.description.as_ref());
-        let takes_scripts = described.is_none_or(|description| description.level >= Level::LIFECYCLE.0);
         Ok(Upstream {
             shard,
+            level: described.map(|description| Level(description.level)),
+            other_region: Some(link.peer.region()).filter(|it| *it != node.config.region).map(str::to_owned),
             address,
             link: Ok(link),
             outstanding: 0,
             is_used: false,
-            takes_scripts,
             has_session: false,
         })
     }
 
-    /// `None` if the link has closed, or either node has left its shard.
-    pub(super) fn if_usable(mut self, node: &Node, shard: u16) -> Option<Upstream> {
+    /// `None` if the link has closed, either node has left its shard, or a stand-in is not needed or not allowed.
+    pub(super) fn if_usable(mut self, node: &Node, shard: u16, calls: &[&Call]) -> Option<Upstream> {
         check_not_removed(node).ok()?;
         let map = node.shards.map.read();
         let is_member = map.own == Some(shard) || map.nodes(shard).any(|node| node.address == self.address);
+        let has_returned = self.other_region.is_some() && map.is_here(shard);
         drop(map);
+        if has_returned || !calls.iter().all(|call| may_send(node, call, self.other_region.as_deref())) {
+            return None;
+        }
         let is_open = self.outstanding == 0 && self.link.as_mut().is_ok_and(Link::is_open);
         (is_member && is_open && !node.is_silent(&self.address)).then_some(self)
     }
@@ -68,12 +74,17 @@ impl Upstream {
     /// Sends calls. A failure shows in their responses.
     pub(super) async fn send(&mut self, node: &Node, seen: Option<&VersionVector>, calls: &[&Call]) {
         let is_tracked = calls.iter().any(|call| call.caller.is_tracked) && self.shard != node.shard_number();
+        let is_tracked = is_tracked && self.other_region.is_none();
+        notices::wait_for_relay(node, self.shard).await;
         let subscriber = if is_tracked { invalidations::subscriber(node, &self.address).await } else { None };
         let session = (!self.has_session).then(|| seen.cloned().unwrap_or_default());
-        let opening = Opening { is_new_client: !self.is_used, session, subscriber };
+        let resumes = self.level >= Some(Level::APPLICATIONS);
+        let opening = Opening { is_new_client: !self.is_used, session, subscriber, resumes };
         (self.is_used, self.has_session, self.outstanding) = (true, true, self.outstanding + calls.len());
         let Ok(link) = &mut self.link else { return };
-        let (mut scripts, takes_scripts) = (CarriedScripts::default(), self.takes_scripts);
+        // A shard of an earlier release would run a carried script's `SCRIPT LOAD` as the client.
+        let (mut scripts, takes_scripts) =
+            (CarriedScripts::default(), self.level.is_none_or(|it| it >= Level::LIFECYCLE));
         link.put(COMMANDS, |out| {
             opening.encode(out);
             for &call in calls {
@@ -97,6 +108,10 @@ impl Upstream {
             Ok(link) => match receive(link, node, &self.address).await {
                 Ok(response) => {
                     self.outstanding -= 1;
+                    if self.other_region.is_some() && node.tracking.tracker.prefixes_elsewhere().is_some() {
+                        // A stand-in sends no invalidations, so clients must not keep its replies.
+                        node.tracking.tracker.all_changed_elsewhere();
+                    }
                     return Ok(response);
                 }
                 Err(error) => error.to_string(),
@@ -115,6 +130,11 @@ impl Upstream {
             node.shards.pool.put(&self.address, link);
         }
     }
+}
+
+/// Whether a call may go to a node in this region (`None`) or in another.
+pub(super) fn may_send(node: &Node, call: &Call, other_region: Option<&str>) -> bool {
+    other_region.is_none_or(|region| call.may_run_in_either(&node.tables(), [&node.config.region, region]))
 }
 
 /// A blocking command may take any time, so the polls of the node tell whether it is worth waiting.

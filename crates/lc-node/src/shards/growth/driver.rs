@@ -58,6 +58,7 @@ impl Run<'_> {
 /// Ends when the node stops.
 pub(crate) async fn run(node: Arc<Node>) {
     let (mut attempts, mut backoff) = (moving::Attempts::default(), ROUND);
+    let mut weighed = None;
     while !node.is_stopping() {
         let catalogue = node.control_plane.catalogue();
         let growth = catalogue.growth();
@@ -69,7 +70,7 @@ pub(crate) async fn run(node: Arc<Node>) {
                 backoff
             }
             None if growth.is_automatic => {
-                begin_automatic(&node, growth).await;
+                begin_automatic(&node, growth, &mut weighed).await;
                 AUTOMATIC_EVERY
             }
             None => IDLE,
@@ -105,19 +106,22 @@ async fn wait_for_layout(node: &Arc<Node>) {
     }
 }
 
-/// Adds all possible shards before it rebalances, so that no slot moves twice.
-async fn begin_automatic(node: &Arc<Node>, growth: &Growth) {
+/// Adds all possible shards before it rebalances, so that no slot moves twice. `weighed` has the next operation's id and
+/// the time at which a rebalance last had nothing to do; it reads all rows, so it is not planned often.
+async fn begin_automatic(node: &Arc<Node>, growth: &Growth, weighed: &mut Option<(u64, Duration)>) {
     let stopped = growth.operations.last().filter(|last| last.state != OperationState::Done);
     if stopped.and_then(|last| last.ended_ms).is_some_and(|ms| node.right_ms().saturating_sub(ms) < REST_MS) {
         return;
     }
-    let counts: Vec<u16> = node.shards.map.read().shards.values().map(|shard| shard.slots.count()).collect();
-    let is_uneven = counts.iter().max().zip(counts.iter().min()).is_some_and(|(max, min)| max - min > 1);
-    let rebalance = is_uneven.then_some(NewOperation::Rebalance { max_pause_ms: None });
+    let is_due = weighed.is_none_or(|(id, at)| id != growth.next_id() || node.now() >= at + WEIGH_EVERY);
+    let rebalance = (is_due && node.has_other_shards()).then_some(NewOperation::Rebalance { max_pause_ms: None });
     for request in [NewOperation::Add {}].into_iter().chain(rebalance) {
+        let Ok(plan) = planning::plan(node, growth, &request).await else { continue };
+        if plan.steps.is_empty() {
+            *weighed = Some((growth.next_id(), node.now()));
+        }
         // Only an operator may accept a warning. `shard balance auto` has shown the one about scripts.
-        if let Ok(plan) = planning::plan(node, growth, &request).await
-            && !plan.steps.is_empty()
+        if !plan.steps.is_empty()
             && plan.warnings.iter().all(|warning| warning == super::SCRIPTS_WARNING)
             && propose(node, GrowthChange::Begin { id: growth.next_id(), plan }).await.is_ok()
         {
@@ -131,5 +135,6 @@ const LAYOUT_WAIT: Duration = Duration::from_secs(3);
 const BACKOFF_MAX: Duration = Duration::from_secs(60);
 const IDLE: Duration = Duration::from_secs(1);
 const AUTOMATIC_EVERY: Duration = Duration::from_secs(5);
+const WEIGH_EVERY: Duration = Duration::from_secs(24 * 3600);
 /// After a failed or cancelled operation.
 const REST_MS: u64 = 10 * 60_000;

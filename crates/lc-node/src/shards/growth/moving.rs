@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use lc_catalogue::ErasureChange;
 use lc_catalogue::growth::Progress;
-use lc_policy::{SlotMove, SlotSet};
+use lc_policy::{MovePhase, SlotMove, SlotSet};
 
 use super::balance;
 use super::driver::Run;
@@ -31,7 +31,7 @@ pub(super) async fn transfer(
     attempts: &mut Attempts,
 ) -> Result<Progress, Refusal> {
     if run.is_cancelling() {
-        return abort(run, from).await;
+        return abort(run, (from, to)).await;
     }
     let (source, target) = tokio::try_join!(ShardState::of(run.node, from), ShardState::of(run.node, to))?;
     let (left, now) = (slots.without(&target.slots()), run.node.now());
@@ -57,6 +57,9 @@ pub(super) async fn transfer(
     if attempts.count > 0 && now < *attempts.retry_at.get_or_insert(now + RETRY * 2u32.pow(attempts.count)) {
         return Ok(Progress::Working(aborted));
     }
+    if source.0.iter().chain(&target.0).any(|probe| probe.is_erasing) {
+        return Ok(Progress::Working(text("waiting for an erasure to delete its keys")));
+    }
     if let Some(why) = source.trouble().or(target.trouble()) {
         return Ok(Progress::Working(why));
     }
@@ -66,24 +69,31 @@ pub(super) async fn transfer(
     let bytes = source.0.iter().map(|probe| probe.bytes).max().unwrap_or(0);
     let (slots, pause_ms_max) =
         (balance::next_part(&left, source.slots().count(), bytes), max_pause_ms.unwrap_or(SlotMove::PAUSE_MS_DEFAULT));
-    let progress = run.announce(text(lc_policy::MovePhase::Preparing.words())).await?;
+    let progress = run.announce(text(MovePhase::Preparing.words())).await?;
     orders::send::<()>(run.node, &source.newest().claim.address, Order::Move { to, slots, pause_ms_max }).await?;
     *attempts = Attempts { position, count: attempts.count + 1, retry_at: None };
     Ok(progress)
 }
 
 /// The two shards end a move by themselves, so this waits for that only while all nodes of the source respond.
-async fn abort(run: &Run<'_>, from: u16) -> Result<Progress, Refusal> {
+async fn abort(run: &Run<'_>, (from, to): (u16, u16)) -> Result<Progress, Refusal> {
     let (mut probes, mut is_whole) = (Vec::new(), true);
     for (_, probe) in probes::of_shard(run.node, from).await {
         is_whole &= probe.map(|probe| probes.push(probe)).is_ok();
     }
     let running = probes.into_iter().max_by_key(|probe| probe.version).and_then(|probe| probe.running_move);
-    if running.as_ref().is_some_and(SlotMove::may_abort) {
-        run.announce("aborting the move").await?;
-        if let Err(refusal) = orders::to_shard::<()>(run.node, from, Order::AbortMove).await {
-            tracing::warn!(%refusal, "cannot abort the running move of slots");
+    let is_retained = running.as_ref().filter(|it| it.is_committed() && it.phase < MovePhase::Deleting);
+    let is_overdue = is_retained.is_some_and(|it| run.node.right_ms() > it.at_ms + ARCHIVE_WAIT_MS);
+    if is_overdue || running.as_ref().is_some_and(SlotMove::may_abort) {
+        run.announce(if is_overdue { "ending the wait for the archives" } else { "aborting the move" }).await?;
+        for shard in [from].into_iter().chain(is_overdue.then_some(to)) {
+            if let Err(refusal) = orders::to_shard::<()>(run.node, shard, Order::AbortMove).await {
+                tracing::warn!(%refusal, "cannot abort the running move of slots");
+            }
         }
+    }
+    if let Some(running) = is_retained.filter(|_| !is_overdue) {
+        return Ok(Progress::Working(running.phase.words().to_owned()));
     }
     let deleting = running.filter(|it| is_whole && !it.phase.awaits_peer());
     Ok(deleting.map_or(Progress::Cancelled, |it| Progress::Working(it.phase.words().to_owned())))
@@ -99,6 +109,13 @@ pub(super) async fn retire(run: &Run<'_>, shard: u16, discard: bool) -> Result<P
         }
         if probes.iter().any(|probe| probe.has_feeds) {
             return Ok(Progress::Working("waiting for the consumers of change feeds".to_owned()));
+        }
+        if !discard && probes.iter().any(|probe| probe.has_stopped_feed) && !probes.iter().any(|it| it.has_passed_feed)
+        {
+            return Ok(Progress::Failed(format!(
+                "a change feed has stopped before the slots of shard {shard} moved, and would lose its cursor; resume its \
+                 consumer and run the command again, or pass --discard"
+            )));
         }
         if !discard && let Some(why) = why_kept(node, shard).await? {
             return Ok(Progress::Failed(why));
@@ -134,4 +151,6 @@ pub(super) async fn why_kept(node: &Arc<Node>, shard: u16) -> Result<Option<Stri
 
 /// Each aborted move may have paused its slots for seconds.
 const ATTEMPTS_MAX: u32 = 5;
+/// A cancelled move waits this long after its commit for archives that may only be a moment behind.
+const ARCHIVE_WAIT_MS: u64 = 10_000;
 const RETRY: Duration = Duration::from_millis(500);

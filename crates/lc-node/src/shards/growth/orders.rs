@@ -1,5 +1,6 @@
 //! The requests that operations send over shard links, and what a running node does for them. Each is safe to repeat.
 
+use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::probes::{self, Probe};
 use super::standby::{Role, Settings};
-use super::{propose, signer};
+use super::{propose, signer, weights};
 use crate::Node;
 use crate::admin::{Refusal, RefusalKind};
 use crate::shards::requests::Request;
@@ -32,6 +33,13 @@ pub(crate) enum Order {
     FindArchive {
         archive: Option<Value>,
         plan: Box<lc_catalogue::RestorePlan>,
+    },
+    /// For a spare: compares the archive of the plan's lost shard with those of the other shards. Needs level 15.
+    FindDivided {
+        archive: Option<Value>,
+        plan: Box<lc_catalogue::RestorePlan>,
+        /// The lost shard's writes in other regions' archives.
+        archived: BTreeMap<u16, u64>,
     },
     /// For a spare that has restored its records: lets it start as a node.
     Start,
@@ -68,6 +76,8 @@ pub(crate) enum Order {
     /// Names what the receiver has that no move takes to another shard.
     Remains,
     Forget(u16),
+    /// Returns the bytes of each slot. Needs level 15.
+    Weigh,
 }
 
 /// Sends an order to a node or a spare. If the future is dropped, it may still be executed.
@@ -102,9 +112,12 @@ pub(crate) fn obey(
     Box::pin(async move {
         match order {
             Order::Probe => Ok(json!(Probe::of_node(node))),
-            Order::Offer(_) | Order::Assign(_) | Order::FindArchive { .. } | Order::Start | Order::CancelRestore => {
-                Err(Refusal::conflict("this machine is a node already"))
-            }
+            Order::Offer(_)
+            | Order::Assign(_)
+            | Order::FindArchive { .. }
+            | Order::FindDivided { .. }
+            | Order::Start
+            | Order::CancelRestore => Err(Refusal::conflict("this machine is a node already")),
             Order::Authority => signer::certificates(node).map(|it| json!(it)),
             Order::Confirm { subject, is_sender } => signer::confirm(node, &subject, is_sender).map(|()| Value::Null),
             Order::InShard(number, order) if number == node.shard_number() => obey(node, *order).await,
@@ -124,6 +137,7 @@ pub(crate) fn obey(
                 slot_moves::start(node, to, slots, pause_ms_max).await.map(|_| Value::Null)
             }
             Order::AbortMove => slot_moves::abort(node).await.map(|()| Value::Null),
+            Order::Weigh => weights::of_node(node).await.map(|it| json!(it)),
             Order::Remains => remains(node).await.map(|it| json!(it)),
             Order::Forget(number) => propose(node, GrowthChange::Forget(number)).await.map(|_| Value::Null),
         }

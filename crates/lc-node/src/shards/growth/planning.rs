@@ -9,7 +9,7 @@ use lc_catalogue::growth::{Growth, Plan, SpareClaim, Step};
 use lc_core::{Level, Slot};
 use lc_policy::SlotSet;
 
-use super::balance::{self, Layout, Transfer};
+use super::balance::{self, Layout, Transfer, Weights};
 use super::orders::{self, Order};
 use super::probes::{self, Probe, ShardState};
 use super::signer::Signer;
@@ -38,7 +38,8 @@ pub(super) async fn plan(node: &Arc<Node>, growth: &Growth, request: &NewOperati
             ("move", survey.moves(survey.gather(slots, *to)?, *max_pause_ms).await?)
         }
         NewOperation::Rebalance { max_pause_ms } => {
-            ("rebalance", survey.moves(balance::equalize(&survey.layout), *max_pause_ms).await?)
+            let transfers = balance::rebalance(&survey.layout, &survey.weights().await?);
+            ("rebalance", survey.moves(transfers, *max_pause_ms).await?)
         }
         &NewOperation::Remove { shard, discard, max_pause_ms } => {
             survey.check_removal(shard, discard).await?;
@@ -111,6 +112,12 @@ impl<'a> Survey<'a> {
 
     fn probes(&self) -> impl Iterator<Item = &Probe> {
         self.shards.values().flat_map(|state| &state.0)
+    }
+
+    /// Empty while a shard cannot measure its slots.
+    async fn weights(&self) -> Result<Weights, Refusal> {
+        let can_measure = self.shards.values().all(|state| state.newest().level >= Level::APPLICATIONS.0);
+        if can_measure { super::weights::of_cluster(self.node, self.shards.values()).await } else { Ok(Weights::new()) }
     }
 
     /// What a second shard changes for applications.

@@ -50,6 +50,12 @@ pub(crate) struct Probe {
     pub cross_slot: Vec<String>,
     /// Whether a change feed still reads this shard here.
     pub has_feeds: bool,
+    /// Whether the journal is kept for a change feed that has not read this shard here since its slots last changed.
+    pub has_stopped_feed: bool,
+    /// Whether a change feed has read this shard here since then.
+    pub has_passed_feed: bool,
+    /// Whether an erasure has yet to delete its keys.
+    pub is_erasing: bool,
     /// The ids of the unfinished erasures.
     pub erasures: Vec<u64>,
 }
@@ -75,6 +81,8 @@ impl Probe {
         });
         let others = catalogue.sharding().into_iter().flat_map(|sharding| sharding.others.keys().copied());
         let feed_used_ms = node.feeds.used_ms.load(std::sync::atomic::Ordering::Relaxed);
+        let feed_kept_until_ms = feed_used_ms.saturating_add(node.config.changes_retain_s.saturating_mul(1000));
+        let moved_ms = catalogue.slot_history().last().map_or(0, |(at_ms, _)| *at_ms);
         let (archive, has_sql_listener) = node.shards.server_settings.get().cloned().unwrap_or_default();
         let (is_encrypted, has_bucket) = (node.config.keys.is_some(), node.config.bucket.is_some());
         let layout = node.shards.map.read().shards.iter().map(|(number, it)| (*number, it.slots.clone())).collect();
@@ -95,6 +103,9 @@ impl Probe {
             aborts: aborts.collect(),
             cross_slot: crate::shards::cross_slot::recent(node),
             has_feeds: node.right_ms().saturating_sub(feed_used_ms) < FEED_IDLE_MS,
+            has_stopped_feed: feed_used_ms > 0 && feed_used_ms < moved_ms && node.right_ms() < feed_kept_until_ms,
+            has_passed_feed: feed_used_ms >= moved_ms,
+            is_erasing: catalogue.erasures().iter().any(lc_catalogue::Erasure::is_fenced),
             erasures: catalogue.erasures().iter().filter(|it| it.ended_ms.is_none()).map(|it| it.id).collect(),
             ..Probe::of_config(&node.config)
         }

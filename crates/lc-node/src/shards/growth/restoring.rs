@@ -15,6 +15,7 @@ use super::probes::{self, ShardState};
 use super::propose;
 use super::signer::Signer;
 use super::spares::{Seat, assign};
+use super::standby::Divided;
 use crate::Node;
 use crate::admin::Refusal;
 
@@ -67,7 +68,26 @@ pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> R
         }
     }
     Signer::find(node).await?;
-    Ok(Plan { kind: "restore".to_owned(), steps: vec![Step::Restore(plan)], warnings: Vec::new() })
+    let warnings = match find_divided(node, &plan, &first).await {
+        Ok(Divided { count: 0, .. }) => Vec::new(),
+        Ok(Divided { count, period: (from, to), .. }) => vec![format!(
+            "this restore divides transactions across shards: {count} journal entries of other shards, from {from} \
+             to {to} UTC, rely on writes that shard {number} has lost; correct their keys afterwards, or restore the whole \
+             cluster, which divides none"
+        )],
+        Err(why) => vec![format!("this restore may divide transactions across shards, which cannot be checked: {why}")],
+    };
+    Ok(Plan { kind: "restore".to_owned(), steps: vec![Step::Restore(plan)], warnings })
+}
+
+/// Each region adds the writes of its archive, so the last one compares with all that will be restored.
+async fn find_divided(node: &Arc<Node>, plan: &RestorePlan, model: &ShardState) -> Result<Divided, Refusal> {
+    let mut divided = Divided::default();
+    for (region, address) in plan.regions.iter().zip(&plan.spares).take(plan.sources) {
+        let (archive, plan) = (model.settings_in(region).archive, Box::new(plan.clone()));
+        divided = orders::send(node, address, Order::FindDivided { archive, plan, archived: divided.archived }).await?;
+    }
+    Ok(divided)
 }
 
 fn check_sources(node: &Node, sources: &[String]) -> Result<(), Refusal> {

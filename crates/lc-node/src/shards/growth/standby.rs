@@ -1,5 +1,6 @@
 //! The listener of a spare. It speaks the shard link protocol, and knows only the orders that lead to a role.
 
+use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::io;
 use std::sync::Arc;
@@ -69,6 +70,17 @@ pub enum Phase {
     Cancelled,
 }
 
+/// The entries of other shards that rely on writes which a lost shard's archive lacks.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Divided {
+    /// The lost shard's archived writes.
+    pub archived: BTreeMap<u16, u64>,
+    /// The number of such entries that were found.
+    pub count: usize,
+    /// The times of the first and the last, as text.
+    pub period: (String, String),
+}
+
 /// The program's side of a spare. Errors are for the operator.
 pub trait Standby: Send + Sync + 'static {
     /// The configuration with which the spare has started.
@@ -79,6 +91,14 @@ pub trait Standby: Send + Sync + 'static {
     fn offer(&self, settings: &Settings) -> Result<String, String>;
     /// Why the plan's shard could not be restored with this inherited `[archive]`. May block the thread.
     fn missing_archive(&self, archive: Option<&Value>, plan: &lc_catalogue::RestorePlan) -> Option<String>;
+    /// The transactions that a restore of the plan's lost shard would divide, if it also gets the `archived` writes.
+    /// May block the thread.
+    fn divided(
+        &self,
+        archive: Option<&Value>,
+        plan: &lc_catalogue::RestorePlan,
+        archived: BTreeMap<u16, u64>,
+    ) -> Result<Divided, String>;
     /// Stores the role durably, unless the spare has one.
     fn assign(&self, role: &Role) -> Result<(), String>;
     /// Lets a restored spare start.
@@ -130,6 +150,11 @@ async fn converse(stream: TcpStream, spare: Arc<dyn Standby>) -> io::Result<()> 
                 let spare = spare.clone();
                 let search = task::spawn_blocking(move || spare.missing_archive(archive.as_ref(), &plan));
                 search.await.map(|why| json!(why)).map_err(|error| error.to_string())
+            }
+            Request::Growth(Order::FindDivided { archive, plan, archived }) => {
+                let spare = spare.clone();
+                let search = task::spawn_blocking(move || spare.divided(archive.as_ref(), &plan, archived));
+                search.await.map_err(|error| error.to_string()).flatten().map(|divided| json!(divided))
             }
             _ => Err("this node has not started yet".to_owned()),
         };

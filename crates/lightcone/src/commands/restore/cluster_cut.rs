@@ -86,7 +86,7 @@ impl ClusterCut {
 }
 
 /// A time before which the timeline has the writes of all nodes, judging by its segments soon after `ms`; else 0.
-async fn complete_until(store: &Store, found: &Restorable, ms: u64) -> Result<u64, Error> {
+pub async fn complete_until(store: &Store, found: &Restorable, ms: u64) -> Result<u64, Error> {
     let first = found.snapshots.iter().rfind(|it| it.from_ms <= ms).map_or(0, |it| it.first_segment);
     let segments = found.timeline.segments(store, first).await?;
     for segment in segments.iter().rev().filter(|it| it.until_ms <= ms + CLOCK_SKEW_MS).take(HEADERS_MAX) {

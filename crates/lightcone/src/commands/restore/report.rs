@@ -31,9 +31,14 @@ pub(super) fn notes(plan: &Selection, &Outcome { ref restored, complete_ms, .. }
 }
 
 /// Names the other shards' entries that rely on lost ones. The restore has succeeded in any case.
-pub(super) fn warn_of_divided(entries: Result<Vec<String>, Error>) {
+pub(super) fn warn_of_divided(entries: Result<std::collections::BTreeSet<(u64, u16, lc_core::Dot)>, Error>) {
     match entries {
-        Ok(all) => all.iter().for_each(|it| eprintln!("warning: this archive lacks part of the transaction in {it}")),
+        Ok(all) => all.iter().for_each(|(ms, shard, dot)| {
+            eprintln!(
+                "warning: this archive lacks part of the transaction in entry {dot} of shard {shard} at {} UTC",
+                utc(*ms)
+            );
+        }),
         Err(error) => eprintln!("warning: cannot check the transactions across shards: {error}"),
     }
 }

@@ -5,19 +5,24 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use lc_backup::{TableList, Vector, declare, vector_of};
+use lc_backup::{TableList, Vector, declare, stored, vector_of};
 use lc_catalogue::RestorePlan;
+use lc_core::Dot;
+use lc_env::{Clock, RealClock};
 use lc_node::archive::Reached;
+use lc_node::growth::standby::Divided;
 use lc_node::{Draft, Shard};
+use lc_policy::{Home, Writers};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::cluster_cut::{ClusterCut, survey};
+use super::cluster_cut::{ClusterCut, complete_until, survey};
 use super::from_archive::Selection;
 use super::timeline_choice::{Wanted, choose, of_region};
 use super::{awaited_regions, is_first_node, restore_archive, wishes};
 use crate::Error;
 use crate::archive::listing::{self, Restorable, Timeline};
+use crate::archive::objects::SegmentHeader;
 use crate::archive::periods::{Layout, covered_periods, layout_at, text};
 use crate::archive::store::Store;
 use crate::cli::RestoreOptions;
@@ -80,19 +85,77 @@ pub fn missing_archive(config: &Path, archive: Option<&Value>, plan: &RestorePla
     tokio::runtime::Handle::current().block_on(search).ok()?.err().map(|error| error.to_string())
 }
 
-async fn find_archive(file: &Path, inherited: Option<&Value>, plan: &RestorePlan) -> Result<(), Error> {
+/// The transactions that a restore of the plan's lost shard would divide. Blocks the thread.
+pub fn divided_by(
+    config: &Path,
+    archive: Option<&Value>,
+    plan: &RestorePlan,
+    archived: Vector,
+) -> Result<Divided, Error> {
+    tokio::runtime::Handle::current().block_on(async {
+        let (store, timelines, found) = find_archive(config, archive, plan).await?;
+        let Some(lost) = found.first() else { return Ok(Divided::default()) };
+        let (last, _): (SegmentHeader, _) = store.read(&lost.timeline.segment_key(lost.last)).await?;
+        let mut vector = vector_of(&archived);
+        vector.merge(&vector_of(&last.end.vector));
+        let (archived, complete_ms) = (stored(&vector), complete_until(&store, lost, lost.last.until_ms).await?);
+        let is_covered = wait_for_other_archives(&store, &timelines, &lost.timeline, complete_ms).await?;
+        let divided = divided_transactions(&store, &timelines, &lost.timeline, (&archived, complete_ms)).await?;
+        if divided.is_empty() && !is_covered {
+            return Err(Error::Asked("the archive of another shard is behind".to_owned()));
+        }
+        let [from, to] =
+            [divided.first(), divided.last()].map(|entry| entry.map(|(ms, ..)| utc(*ms)).unwrap_or_default());
+        Ok(Divided { archived, count: divided.len(), period: (from, to) })
+    })
+}
+
+/// A shard may have been lost a moment ago, so the others may not have uploaded their parts of its last transactions.
+/// False if one that has archived since `from_ms` does not reach the present in time.
+async fn wait_for_other_archives(
+    store: &Store,
+    timelines: &[Timeline],
+    lost: &Timeline,
+    from_ms: u64,
+) -> Result<bool, Error> {
+    let clock = RealClock::new();
+    let now_ms = clock.wall_ms();
+    let number = |timeline: &Timeline| timeline.shard.map(|folder| folder.number);
+    let is_other =
+        |it: &&Timeline| (&it.cluster, &it.region) == (&lost.cluster, &lost.region) && number(it) != number(lost);
+    loop {
+        let mut ends = BTreeMap::new();
+        for timeline in timelines.iter().filter(is_other) {
+            let end_ms = timeline.restorable(store).await?.map_or(0, |found| found.last.until_ms);
+            ends.entry(number(timeline)).and_modify(|ms: &mut u64| *ms = end_ms.max(*ms)).or_insert(end_ms);
+        }
+        let is_covered = ends.iter().all(|(shard, ms)| shard.is_none() || !(from_ms..now_ms).contains(ms));
+        if is_covered || clock.monotonic() >= UPLOAD_WAIT_MAX {
+            return Ok(is_covered);
+        }
+        tokio::time::sleep(UPLOAD_WAIT_MAX / 25).await;
+    }
+}
+
+/// The archive, its timelines, and that of each of the plan's shards.
+async fn find_archive(
+    file: &Path,
+    inherited: Option<&Value>,
+    plan: &RestorePlan,
+) -> Result<(Store, Vec<Timeline>, Vec<Restorable>), Error> {
     let role = inherited.map(|archive| toml::to_string(&serde_json::json!({ "archive": archive }))).transpose();
     let role = role.map_err(|error| Error::Usage(error.to_string()))?.unwrap_or_default();
     let config::Config { node, archive, encryption, .. } = config::load_with_role(file, &role)?;
     let providers = crate::commands::keys::providers(encryption.as_ref(), &[])?;
     let (store, timelines) = crate::commands::archive::open(None, &archive, providers).await?;
+    let mut found = Vec::new();
     for shard in &plan.shards {
         let (cluster, shard) = (Some(plan.cluster.as_str()), shard.clone());
         let wanted =
             Wanted { cluster, region: &node.region, timeline: None, is_planned: false, shard, before_ms: None };
-        choose(&store, &timelines, &wanted).await?;
+        found.push(choose(&store, &timelines, &wanted).await?.found);
     }
-    Ok(())
+    Ok((store, timelines, found))
 }
 
 /// The part of a node that the operator restores. A cluster's first node without a section `[shard]` plans for all.
@@ -181,6 +244,7 @@ impl Planner<'_> {
         let Planner { node, options, cut, .. } = *self;
         let (own, first) = (options.in_place_of.as_ref().unwrap_or(&node.region), &layout[0].1.timeline);
         let (mut sources, mut counts, mut timelines) = (vec![own.clone()], BTreeMap::new(), BTreeMap::new());
+        let mut locks = Vec::new();
         for (shard, found) in layout {
             let (key, before_ms) = (found.timeline.key(""), Some(cut.before_ms));
             let wanted = Wanted {
@@ -201,8 +265,12 @@ impl Planner<'_> {
             counts.iter_mut().for_each(|(region, count)| *count = nodes.get(region).map_or(1, |it| *it.min(count)));
             let declared = declare(plan.definitions.found(), &wishes(node, options, Some(shard)), &plan.latest)?;
             self.add_sources(layout, &declared.tables, &counts, &mut sources)?;
+            let is_left_out = |region: &&String| !counts.contains_key(*region);
+            let left_out = Vec::from_iter(plan.latest.provenance.regions.iter().filter(is_left_out));
+            locks.extend(self.locks_in(found, &declared.tables, &left_out).await?);
             timelines.insert(shard.number, (found.timeline.shard_folder(), key));
         }
+        refuse_open_locks(locks, cut.before_ms)?;
         let renamed = |region: &String| if region == own { node.region.clone() } else { region.clone() };
         let regions = counts.iter().flat_map(|(region, count)| vec![renamed(region); *count]).collect();
         let shards = layout.iter().map(|(shard, _)| shard.clone()).collect();
@@ -211,6 +279,25 @@ impl Planner<'_> {
         let details = Details { options: for_spares(options), cut: cut.clone(), archived, timelines };
         let details = serde_json::to_value(details).map_err(|error| Error::Usage(error.to_string()))?;
         Ok(RestorePlan { details, ..plan })
+    }
+
+    /// The periods before the cut in which transactions across shards had locked keys whose homes are left out.
+    async fn locks_in(
+        &self,
+        found: &Restorable,
+        tables: &TableList,
+        left_out: &[&String],
+    ) -> Result<Vec<Locked>, Error> {
+        if left_out.is_empty() {
+            return Ok(Vec::new());
+        }
+        let (period, tables) = ((self.cut.complete_ms, self.cut.before_ms), tables.in_force());
+        let of_lock = |(key, from_ms, until_ms): (&[u8], u64, u64)| {
+            let Writers::Home(home @ Home::Segment(_)) = &tables.of_key(key).policy.writers else { return None };
+            let region = left_out.iter().find(|region| Some(region.as_bytes()) == home.of_key(key))?;
+            Some(Locked { region: (*region).clone(), from_ms, until_ms })
+        };
+        Ok(survey(self.store, found, period, BTreeMap::new()).await?.0.locks().filter_map(of_lock).collect())
     }
 
     /// Adds regions until each of a shard's tables is stored in one of `sources`.
@@ -245,6 +332,29 @@ impl Planner<'_> {
     }
 }
 
+/// A key's home, and the times of the entries that have locked and unlocked it.
+struct Locked {
+    region: String,
+    from_ms: u64,
+    until_ms: u64,
+}
+
+/// Only the primary in a key's home can finish its transaction and unlock it.
+fn refuse_open_locks(mut locks: Vec<Locked>, before_ms: u64) -> Result<(), Error> {
+    let is_open = |lock: &Locked, ms: u64| lock.from_ms < ms && ms <= lock.until_ms;
+    let Some(region) = locks.iter().find(|lock| is_open(lock, before_ms)).map(|it| it.region.clone()) else {
+        return Ok(());
+    };
+    locks.sort_by_key(|lock| std::cmp::Reverse(lock.until_ms));
+    let free_ms = locks.iter().fold(before_ms, |ms, lock| if is_open(lock, ms) { lock.from_ms } else { ms });
+    Err(Error::Usage(format!(
+        "nothing was restored: at {} UTC, transactions across shards had locked keys whose home is {region}, and they \
+         would stay locked without that region; add {region} to --wait-for, or pass --to-time '{}'",
+        utc(before_ms),
+        utc(free_ms)
+    )))
+}
+
 /// Spares run in other directories.
 fn for_spares(options: &RestoreOptions) -> RestoreOptions {
     let mut options = RestoreOptions { new_cluster: false, json: false, ..options.clone() };
@@ -256,14 +366,14 @@ fn for_spares(options: &RestoreOptions) -> RestoreOptions {
     options
 }
 
-/// After the restore of one shard to `vector`, names the other shards' entries that rely on its lost ones.
+/// After the restore of one shard to `vector`, the times, shards and dots of the entries that rely on its lost ones.
 pub async fn divided_transactions(
     store: &Store,
     timelines: &[Timeline],
     lost: &Timeline,
     (vector, complete_ms): (&Vector, u64),
-) -> Result<Vec<String>, Error> {
-    let Some(own) = lost.shard else { return Ok(Vec::new()) };
+) -> Result<BTreeSet<(u64, u16, Dot)>, Error> {
+    let Some(own) = lost.shard else { return Ok(BTreeSet::new()) };
     let reached = Reached { generation: own.generation, version: u64::MAX, vector: vector_of(vector) };
     let mut divided = BTreeSet::new();
     for timeline in timelines.iter().filter(|it| (&it.cluster, &it.region) == (&lost.cluster, &lost.region)) {
@@ -275,9 +385,10 @@ pub async fn divided_transactions(
             survey(store, &found, (complete_ms, u64::MAX), [(own.number, reached.clone())].into()).await?;
         divided.extend(survey.unmet.into_iter().map(|(ms, dot)| (ms, folder.number, dot)));
     }
-    Ok(divided.into_iter().map(|(ms, shard, dot)| format!("entry {dot} of shard {shard} at {} UTC", utc(ms))).collect())
+    Ok(divided)
 }
 
+const UPLOAD_WAIT_MAX: Duration = Duration::from_secs(5);
 /// Without `--to-time`, a restore gives up at most this much of a shard's archive because another one ends earlier.
 const END_SPREAD_MS_MAX: u64 = 60_000;
 /// An archive that takes longer to search is not refused.

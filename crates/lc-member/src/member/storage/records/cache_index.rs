@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_crdt::{Digest, KeyUsage};
+use lc_crdt::{Digest, KeyUsage, LastUse};
 use lc_policy::{Cache, KeyClass, Tables};
 use parking_lot::Mutex;
 
@@ -58,6 +58,8 @@ pub(crate) struct Measurement {
     pub bytes: u64,
     pub written_ms: u64,
     pub expires_ms: Option<u64>,
+    /// Set if that write was an import from another shard.
+    pub imported: Option<LastUse>,
 }
 
 /// The keys that one entry removes from a table.
@@ -191,9 +193,12 @@ impl CacheTable {
         let Some(usage) = self.keys.get_mut(&hash) else { return };
         self.bytes -= usage.bytes;
         match measurement {
-            Some(Measurement { bytes, written_ms, expires_ms }) => {
+            Some(Measurement { bytes, written_ms, expires_ms, imported }) => {
                 (usage.bytes, usage.is_unmeasured) = (bytes, false);
-                usage.use_at(written_ms);
+                match imported.filter(|_| usage.used_ms <= written_ms) {
+                    Some(imported) => (usage.used_ms, usage.frequency) = (imported.at_ms, imported.frequency),
+                    None => usage.use_at(written_ms),
+                }
                 self.bytes += bytes;
                 if let Some(expires_ms) = expires_ms {
                     usage.expires_ms = expires_ms;

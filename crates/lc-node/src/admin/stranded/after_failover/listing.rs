@@ -1,12 +1,14 @@
 //! The list of stranded writes, in pages, oldest first.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use bytes::Bytes;
 use lc_api::stranded::{StrandedWrite, StrandedWrites, TableElsewhere};
-use lc_crdt::{Entry, Op};
+use lc_crdt::{Entry, Kind, Op};
 use lc_db::Reply;
+use lc_db::json::{Action, Change};
 use lc_policy::{KeyClass, Placement, Tables, stranded_key};
 use serde_json::Map;
 
@@ -34,7 +36,7 @@ impl Node {
             false => Page::new(None, usize::MAX, usize::MAX),
         };
         for held in tables.iter().filter(|held| held.is_held_in(region) && table.is_none_or(|name| name == held.name)) {
-            self.scan_stranded(&tables, &held.name, &mut page).await?;
+            self.scan_stranded(&tables, &held.name, &mut |at, entry, bytes| page.offer(at, entry, bytes)).await?;
         }
         // Older clients limit the size of a response, so a long unpaged list must not grow.
         let has_commands = is_paged || page.bytes <= PAGE_BYTES;
@@ -57,8 +59,13 @@ impl Node {
         Err(Refusal::new(RefusalKind::NoSuchTable, problem))
     }
 
-    /// Offers every stranded write of a table to the page. Reads in batches, so that the node is never locked for long.
-    async fn scan_stranded(self: &Arc<Node>, tables: &Tables, table: &str, page: &mut Page) -> Result<(), Refusal> {
+    /// Visits every stranded write of a table, with its size. Reads in batches, so that the node is never locked for long.
+    async fn scan_stranded(
+        self: &Arc<Node>,
+        tables: &Tables,
+        table: &str,
+        visit: &mut (dyn FnMut(Cursor, Entry, usize) + Send),
+    ) -> Result<(), Refusal> {
         // During a move, both shards have the tables of a SQL database.
         if tables.shard().is_some_and(|shard| !shard.owns(&stranded_key(table))) {
             return Ok(());
@@ -74,7 +81,7 @@ impl Node {
                 if self.is_obsolete_stranded(&entry)? {
                     obsolete.push(id.into_bytes());
                 } else if may_show(tables, &self.config.region, &entry) {
-                    page.offer(Cursor { hlc: entry.hlc.0, id, table: table.to_owned() }, entry, bytes);
+                    visit(Cursor { hlc: entry.hlc.0, id, table: table.to_owned() }, entry, bytes);
                 }
             }
             if obsolete.len() > 2 {
@@ -110,10 +117,37 @@ pub(crate) async fn remove_obsolete(node: Weak<Node>) {
             let age = round - *since + 1;
             if age.is_power_of_two() && age <= REMOVAL_ROUNDS {
                 // After an error, a later round or a listing removes them.
-                let _ = node.scan_stranded(&node.tables(), &table, &mut Page::new(None, 1, 0)).await;
+                let _ = node.scan_stranded(&node.tables(), &table, &mut |_, _, _| {}).await;
             }
         }
     }
+}
+
+/// Whether an earlier stranded write appends to a key to which this one does. Their order would be reversed unnoticed,
+/// unlike that of writes which replace a value.
+pub(super) async fn has_earlier_append(
+    node: &Arc<Node>,
+    table: &str,
+    id: &str,
+    entry: &Entry,
+) -> Result<bool, Refusal> {
+    let (keys, mut is_found) = (BTreeSet::from_iter(appended_keys(entry)), false);
+    let own = Cursor { hlc: entry.hlc.0, id: id.to_owned(), table: table.to_owned() };
+    let mut visit = |at, other: Entry, _| is_found |= at < own && appended_keys(&other).any(|key| keys.contains(key));
+    if !keys.is_empty() {
+        node.scan_stranded(&node.tables(), table, &mut visit).await?;
+    }
+    Ok(is_found)
+}
+
+/// The lists, streams and documents to which a replay of the write appends.
+fn appended_keys(entry: &Entry) -> impl Iterator<Item = &Bytes> {
+    let appends = |op: &&Op| match op {
+        Op::Put { at, .. } if at.kind == Kind::List => lc_db::pushed_at(&at.field, entry.hlc).is_some(),
+        Op::Put { at, .. } if at.kind == Kind::Stream => true,
+        _ => Change::of(op).is_some_and(|change| change.action == Action::Append),
+    };
+    entry.ops.iter().filter(appends).filter_map(Op::key)
 }
 
 /// False if a key of the write now belongs to a table that this region must not have.

@@ -147,6 +147,12 @@ impl Replay {
     }
 }
 
+/// The outcome of a write that must wait for an earlier one.
+pub(super) fn held_back(entry: Entry) -> Outcome {
+    let left_out = effects(&Assembly::completed(entry)).filter_map(line).collect();
+    ReplayResult { left_out, held_back: Some("earlier write".to_owned()), ..ReplayResult::default() }.into()
+}
+
 /// The atomic request that replays a write.
 struct Request {
     id: Option<Bytes>,

@@ -89,15 +89,15 @@ impl Stored {
         if self.role == Role::Enclosing {
             return self;
         }
-        // Only a replacement can be concurrent with another write of the element.
-        let may_conflict = matches!(self.role, Role::Set | Role::Copied);
-        let order = [&written.0.to_be_bytes()[..], &[u8::from(may_conflict)]].concat().into();
+        let order = [&written.0.to_be_bytes()[..], &[self.role as u8]].concat().into();
         Stored { role: Role::Enclosing, order, ..self }
     }
 
-    /// Whether this is a restated number that a concurrent write of the element may not have seen.
-    pub fn is_restated_replacement(&self) -> bool {
-        self.shape == Shape::Scalar && self.role == Role::Enclosing && self.order.last() == Some(&1)
+    /// The role with which a restated number was first written. Otherwise its own role.
+    pub fn first_role(&self) -> Role {
+        let first = self.order.last().filter(|_| self.shape == Shape::Scalar && self.role == Role::Enclosing);
+        let roles = [Role::Set, Role::Appended, Role::Nested, Role::Copied];
+        roles.into_iter().find(|role| first == Some(&(*role as u8))).unwrap_or(self.role)
     }
 
     /// The time at which a client wrote this value, if it is in the value of this sibling.

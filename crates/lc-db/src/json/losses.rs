@@ -41,7 +41,11 @@ pub fn losses(rows: &dyn Rows, at: &Address, written: Option<&Sibling>) -> Resul
         hidden.add_increments(&at.field, &cell);
     }
     for sibling in cell.siblings.iter().filter(|sibling| sibling.dot != leading.dot) {
-        let has_lost = |stored: &Stored| stored.shape == Shape::Scalar || stored.generation() != shown.generation();
+        let has_lost = |stored: &Stored| match stored.shape {
+            // Only a replacement can be concurrent with another write of an element.
+            Shape::Scalar => stored.role != Role::Enclosing || matches!(stored.first_role(), Role::Set | Role::Copied),
+            _ => stored.generation() != shown.generation(),
+        };
         if let Some(stored) = Stored::decode(&sibling.value).filter(has_lost) {
             hidden.add_with_content(link, sibling, &stored)?;
         }
@@ -134,10 +138,7 @@ impl Hidden<'_> {
             let Some((sibling, stored)) = winner(&cell) else { return Ok(()) };
             let Some(origin) = self.origin(link, sibling, &stored) else { return Ok(()) };
             let has_position = stored.generation().is_some_and(|it| !it.is_empty());
-            if stored.role.is_argument()
-                || stored.is_restated_replacement()
-                || stored.role != Role::Nested && has_position
-            {
+            if stored.first_role().is_argument() || stored.role != Role::Nested && has_position {
                 arguments.push((name.to_vec(), origin, stored));
             } else {
                 self.origins.insert(link.prefix.to_vec(), origin);
@@ -155,11 +156,8 @@ impl Hidden<'_> {
     fn origin(&mut self, link: Link<'_>, sibling: &Sibling, stored: &Stored) -> Option<Sibling> {
         let content = stored.generation().map(|generation| names::nested(link.prefix, link.step, generation));
         let of_content = content.and_then(|prefix| self.origins.remove(&prefix));
-        if stored.role == Role::Enclosing && !stored.is_restated_replacement() {
-            of_content
-        } else {
-            Some(sibling.clone())
-        }
+        // The winner may not have seen a restated number, so it counts as lost.
+        if stored.first_role() == Role::Enclosing { of_content } else { Some(sibling.clone()) }
     }
 
     /// Increments have no timestamps, and get the winner's.

@@ -29,6 +29,7 @@ struct Write {
     what: What,
     /// The expiry that the write chooses for its key, Unix ms; `None`: it chooses none.
     ends_ms: Option<u64>,
+    carried_ms: Option<u64>,
 }
 
 /// The effect on the value. Numbers are counted in hundredths, so that fractions add up exactly.
@@ -73,7 +74,9 @@ impl Intents {
             self.cells.insert((read, about.join(" ")));
         }
         let about = about.into_iter().map(str::to_owned).collect();
-        self.writes.push(Write { dot: entry.dot, hlc: entry.hlc, deps: entry.deps.clone(), about, what, ends_ms });
+        let (dot, hlc, deps) = (entry.dot, entry.hlc, entry.deps.clone());
+        let write = Write { dot, hlc, deps, about, what, ends_ms, carried_ms: None };
+        self.writes.push(Write { carried_ms: carried_ms(&write, &self.writes), ..write });
     }
 
     /// For each cell that was ever written, the command that reads it and the expected answer.
@@ -120,13 +123,29 @@ fn values<'a>(writes: &[&'a Write]) -> Vec<&'a Write> {
         .collect()
 }
 
-/// When a key ends: the latest choice of expiry that no later choice and no removal saw.
 fn ends(writes: &[&Write]) -> String {
-    let replaces =
-        |later: &Write| later.ends_ms.is_some() || matches!(later.what, What::Remove) || revives(later, writes);
-    let replaced = |write: &Write| writes.iter().any(|later| later.saw(write) && replaces(later));
-    let choices = writes.iter().filter(|write| !replaced(write)).filter_map(|write| write.ends_ms);
-    choices.max().filter(|&ms| ms != NEVER).map_or("-1".to_owned(), |ms| ms.to_string())
+    Some(end_ms(writes)).filter(|&ms| ms != NEVER).map_or("-1".to_owned(), |ms| ms.to_string())
+}
+
+/// When a key ends: the latest choice of expiry that no later choice and no removal saw. Without one, the latest that
+/// a surviving increment has carried.
+fn end_ms(writes: &[&Write]) -> u64 {
+    let removes = |later: &Write| matches!(later.what, What::Remove | What::Put(_)) || revives(later, writes);
+    let survives = |write: &Write, replaces: &dyn Fn(&Write) -> bool| {
+        !writes.iter().any(|later| later.saw(write) && (removes(later) || replaces(later)))
+    };
+    let choices = writes.iter().filter(|write| survives(write, &|later| later.ends_ms.is_some()));
+    let carriers = writes.iter().filter(|write| survives(write, &|later| later.carried_ms.is_some()));
+    let carried = || carriers.filter_map(|write| write.carried_ms).max();
+    choices.filter_map(|write| write.ends_ms).max().or_else(carried).unwrap_or(NEVER)
+}
+
+/// The expiry that an increment has seen. If it recreates its key, it carries that the key has none.
+fn carried_ms(write: &Write, writes: &[Write]) -> Option<u64> {
+    let is_seen = |other: &&Write| write.saw(other) && (other.about.is_empty() || other.about == write.about);
+    let seen = Vec::from_iter(writes.iter().filter(is_seen));
+    let end_ms = Some(end_ms(&seen)).filter(|ms| *ms != NEVER && matches!(write.what, What::Add(_)))?;
+    Some(if revives(write, &seen) { NEVER } else { end_ms })
 }
 
 /// Whether an increment recreated its key, so that the key does not inherit an earlier expiry.

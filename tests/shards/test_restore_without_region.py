@@ -1,18 +1,19 @@
 """A restore leaves out the home region of keys whose transactions across shards were running."""
 
+import re
 from pathlib import Path
 
 from harness import wait_until
-from restoring import Nodes, lightcone
+from restoring import Node, Nodes, lightcone, utc
 from splitting import Writer, wait_for_progress
-from test_restore_shards import AP, EU, US, destroy, slots, two_shards
+from test_restore_shards import AP, EU, US, add_spares, archiving, covered, destroy, slots, two_shards, wait_restored
 
 # In shard 0 and in shard 1.
 PAIRS = [(f"bank:{EU}:{{bar}}{number}", f"bank:{US}:{{foo}}{number}") for number in range(16)]
 
 
-def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes, tmp_path: Path) -> None:
-    [first, *_], [second, *_] = two_shards(nodes, tmp_path / "archive", EU, AP)
+def start_transfers(nodes: Nodes, archive: Path) -> tuple[Node, list[Writer]]:
+    [first, *_], [second, *_] = two_shards(nodes, archive, EU, AP)
     first.cli("table", "create", "bank", "--home", "segment(2)", "--ack", "regions(2)", "--failover", "auto")
     # The anchor is in the client's shard.
     writers = [
@@ -20,6 +21,29 @@ def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes
         for node, pair in zip([first, second] * 8, PAIRS, strict=True)
     ]
     wait_for_progress(writers)
+    return first, writers
+
+
+def test_a_whole_restore_refuses_a_time_with_locks_of_a_missing_region_and_names_another(nodes: Nodes, tmp_path: Path) -> None:
+    _, writers = start_transfers(nodes, archive := tmp_path / "archive")
+    during = covered(archive, EU, AP)
+    for writer in writers:
+        writer.stop()
+    covered(archive, EU, AP)
+    destroy(nodes)
+    first = archiving(nodes.init(US), archive)
+    refusal = first.refuses_restore("--wait-for", f"{US},{AP}", "--to-time", utc(during))
+    assert f"add {EU} to --wait-for" in refusal
+    plan = first.restore("--wait-for", f"{US},{AP}", "--to-time", re.findall("--to-time '(.*)'", refusal)[0])
+    add_spares(nodes, first.start(), archive, *plan["spares"])
+    wait_restored(first)
+    for paid, received in PAIRS:
+        amount = wait_until(lambda key=received: first.redis.incrby(key, 0), "the key in us-east is not locked")
+        assert int(first.redis.get(paid)) == -amount
+
+
+def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes, tmp_path: Path) -> None:
+    first, writers = start_transfers(nodes, tmp_path / "archive")
     layout, command = slots(first), ("backup", "--region", US, "--to", tmp_path / "backup", "--at", first.url)
     wait_until(lambda: lightcone(*command).returncode == 0, "the backup is taken")
     for writer in writers:
@@ -27,9 +51,13 @@ def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes
     destroy(nodes)
     lower = nodes.init(US).as_shard(0, layout[0])
     upper = nodes.init(US, "--shard-of", str(lower.directory)).as_shard(1, layout[1], lower)
+    warnings = ""
     for number, node in enumerate((lower, upper)):
-        node.restore("--from", tmp_path / "backup" / f"shard-{number}", "--wait-for", "none")
+        done = lightcone("restore", "--config", node.config, "--from", tmp_path / "backup" / f"shard-{number}", "--wait-for", "none")
+        assert done.returncode == 0, done.stderr
+        warnings += done.stderr
         node.start()
+    assert f"locked keys whose home is {EU}" in warnings
     for node in (lower, upper):
         nodes.join(node, AP).start()
     received = wait_until(lambda: [upper.redis.incrby(key, 0) for _, key in PAIRS], "the locks are released")

@@ -93,7 +93,8 @@ pub use key_list::KeyList;
 pub use lc_script::observe_kills;
 pub use lists::{End, pushed_at};
 pub use locks::{
-    Arrival, AttemptId, ForeignHolder, Lock, LockHolder, LockMode, LockRequest, lock_across_shards, outlives_restore,
+    Arrival, AttemptId, ForeignHolder, Lock, LockHolder, LockMode, LockRequest, key_locked_across_shards,
+    lock_across_shards, outlives_restore,
 };
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use monitoring::{Call, Excerpt, Monitoring, SlowEntry};

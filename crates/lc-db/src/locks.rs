@@ -7,10 +7,8 @@ use bytes::Bytes;
 use lc_core::limits::{ENTRY_BYTES_MAX, KEY_BYTES_MAX};
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Hlc, NodeId};
-use lc_crdt::Kind;
-use lc_crdt::Op;
-use lc_policy::KeyClass;
-use lc_policy::{Table, Writers};
+use lc_crdt::{Kind, Op};
+use lc_policy::{KeyClass, Table, Writers};
 
 use crate::coordination::Isolation;
 use crate::forwarded_write::shown;
@@ -311,6 +309,11 @@ impl Txn<'_> {
 /// complete their transactions. No attempt is running any more, so all other locks are needless.
 pub fn outlives_restore(field: &[u8], value: &[u8]) -> bool {
     field.first() == Some(&DECISION) || value.starts_with(&[VERSION_ACROSS, LockMode::Exclusive as u8])
+}
+
+/// The key that this field of a hash of locks keeps locked for a write of another shard's attempt.
+pub fn key_locked_across_shards<'a>(field: &'a [u8], value: &[u8]) -> Option<&'a [u8]> {
+    field.strip_prefix(&[WHOLE_KEY]).filter(|_| outlives_restore(field, value))
 }
 
 /// The key whose lock an op changes, and whether another shard's attempt then has it for a write.

@@ -91,6 +91,8 @@ pub struct Restored {
     pub erased: u64,
     /// The regions for which some table with a home waits.
     pub awaited: Vec<String>,
+    /// The regions that are left out, although only they can unlock some keys.
+    pub locking: BTreeSet<String>,
 }
 
 impl Draft {
@@ -164,6 +166,7 @@ impl Draft {
         };
         let has_foreign_keys = target.shard.map_or(Ok(false), |shard| restoring.has_keys_outside(shard))?;
         let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy || has_foreign_keys);
+        let locking = locking_regions(&restoring.locked_keys()?, &declared, target);
         let disk = encryption::with_keys(RealDisk::open(&draft)?, keys.as_ref());
         if keys.is_some() && prefix.is_none() {
             encryption::mark(disk.as_ref())?;
@@ -201,8 +204,21 @@ impl Draft {
             has_ledger: has_all,
             erased: erased.records + erased_rows,
             awaited: awaited_by_homes(&declared, target),
+            locking,
         })
     }
+}
+
+/// Only the primary in a key's home can finish its transaction.
+fn locking_regions(locked: &[Vec<u8>], tables: &Tables, target: &Target<'_>) -> BTreeSet<String> {
+    let is_home = |region: &str, key: &Vec<u8>| match &tables.of_key(key).policy.writers {
+        Writers::Home(home @ lc_policy::Home::Segment(_)) => home.of_key(key) == Some(region.as_bytes()),
+        _ => false,
+    };
+    let is_left_out =
+        |it: &&String| !target.awaited.contains(*it) && ![target.region, target.in_place_of].contains(&&***it);
+    let left_out = target.provenance.regions.iter().filter(is_left_out);
+    left_out.filter(|region| locked.iter().any(|key| is_home(region, key))).cloned().collect()
 }
 
 fn awaited_by_homes(tables: &Tables, target: &Target<'_>) -> Vec<String> {

@@ -186,6 +186,11 @@ impl Restoring {
         if is_at { self.check(moment, "the rows after replaying the log") } else { Ok(()) }
     }
 
+    /// The keys that transactions of other shards have locked for a write.
+    pub fn locked_keys(&self) -> Result<Vec<Vec<u8>>, Error> {
+        Ok(locks::keys_locked_across_shards(&self.records)?)
+    }
+
     /// Whether the records have keys of other shards, as they do while slots move.
     pub fn has_keys_outside(&self, shard: &Shard) -> Result<bool, Error> {
         let ((from, to), mut is_found) = (head_span(0), false);

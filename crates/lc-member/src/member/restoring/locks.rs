@@ -27,3 +27,22 @@ pub(super) fn retain(records: &mut Records, keep: impl Fn(&[u8], &[u8]) -> bool)
     }
     Ok(())
 }
+
+/// The keys that transactions of other shards have locked for a write.
+pub(super) fn keys_locked_across_shards(records: &Records) -> Result<Vec<Vec<u8>>, RowError> {
+    let (mut rows, mut keys) = (Vec::new(), Vec::new());
+    for key in records.tables.iter().map(|table| table.locks_key()) {
+        let prefix = element_prefix(&key, Kind::Hash);
+        records.scan(&prefix, &element_prefix(&key, Kind::Set), &mut |row, value| {
+            rows.push((element_of(row, prefix.len()).1.to_vec(), value.clone()));
+            true
+        })?;
+    }
+    for (field, value) in rows {
+        let cell = Cell::decode(value)?;
+        keys.extend(
+            cell.winner().and_then(|it| lc_db::key_locked_across_shards(&field, &it.value)).map(<[u8]>::to_vec),
+        );
+    }
+    Ok(keys)
+}

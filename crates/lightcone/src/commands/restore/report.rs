@@ -71,6 +71,12 @@ pub(super) fn report(
     let data_dir = node.data_dir.display().to_string();
     let begins_cluster = node.data_dir.join(BEGINS_CLUSTER).exists();
     warn_of_waits(node, begins_cluster, awaited);
+    for region in &restored.locking {
+        eprintln!(
+            "warning: transactions across shards have locked keys whose home is {region}, which is left out; to unlock \
+             them, join a node of {region} to each shard, and then run `lightcone region remove {region}`"
+        );
+    }
     if options.json {
         if restored.erased > 0 {
             details["erased"] = restored.erased.into();

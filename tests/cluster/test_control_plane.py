@@ -63,7 +63,7 @@ def test_a_removed_node_does_not_tell_clients_to_retry(new_node: Callable[..., N
     succeed(home, "table", "create", "orders", "--writers", "home(us-east)")
     wait_until(lambda: removed.run("table", "show", "orders").returncode == 0, "the table is known")
     succeed(home, "region", "remove", "eu-west")
-    wait_until(lambda: "this node rejects writes" in removed.log.read_text(), "the node learns of its removal")
+    wait_until(lambda: "this node rejects reads and writes" in removed.log.read_text(), "the node learns of its removal")
     for key in ("orders:1", "plain"):
         with pytest.raises(redis.ResponseError, match="^UNAVAILABLE .* removed from the cluster"):
             removed.redis().set(key, "late")
@@ -90,8 +90,10 @@ def test_a_removed_node_disconnects_waiting_clients(new_node: Callable[..., Node
     succeed(remaining, "region", "remove", "eu-west")
     for connection in waiting:
         wait_closed(connection)
-    for line in reads:
-        wait_closed(send(line))
+    wait_closed(send("WAIT 5 0"))
+    for line in ("XREAD BLOCK 0 STREAMS log $", "SUBSCRIBE news", "PUBLISH news late", "GET log"):
+        with send(line) as connection:
+            assert connection.recv(1024).startswith(b"-UNAVAILABLE this node was removed"), line
     assert observer.ping()
 
 

@@ -3,6 +3,7 @@
 use lc_crdt::{JoinedKeys, RowError, Rows};
 use lc_db::{Error, Reply, View};
 use lc_journal::Position;
+use lc_policy::KeyClass;
 use lc_store::RowFetch;
 
 use crate::{Dependency, Member};
@@ -118,7 +119,10 @@ impl Member {
 /// Whether this node may show the keys to the reader.
 #[inline]
 fn check(member: &Member, Read { keys, reader, .. }: &Read<'_>) -> Result<(), Error> {
-    if member.health.is_removed && matches!(reader, Reader::Client(_) | Reader::Quorum(_)) {
+    // An operator still exports the stranded writes of a removed node.
+    let is_stranded =
+        || keys.first().is_some_and(|key| KeyClass::of(key) == KeyClass::StrandedWrites) && keys.len() == 1;
+    if member.health.is_removed && matches!(reader, Reader::Client(_) | Reader::Quorum(_)) && !is_stranded() {
         return Err(Error::removed_node());
     }
     match reader {

@@ -68,4 +68,4 @@ def test_the_time_until_another_region_serves_a_killed_node(tmp_path: Path) -> N
                 writer.stop()
             print(f"\nfirst write after the kill: {waits}; target 3 s")
             cluster.fault("start", "us-east/s1")
-            cluster.cli("home", "move", "safe", "us-east")
+            wait_until(lambda: cluster.run("home", "move", "safe", "--to", "us-east").returncode == 0, "the home is back")

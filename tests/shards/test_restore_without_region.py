@@ -1,15 +1,36 @@
 """A restore leaves out the home region of keys whose transactions across shards were running."""
 
 import re
+import shutil
 from pathlib import Path
 
+import redis
 from harness import wait_until
 from restoring import Node, Nodes, lightcone, utc
 from splitting import Writer, wait_for_progress
-from test_restore_shards import AP, EU, US, add_spares, archiving, covered, destroy, slots, two_shards, wait_restored
+from test_restore_shards import (
+    AP,
+    EU,
+    US,
+    add_spares,
+    archiving,
+    covered,
+    destroy,
+    slots,
+    two_shards,
+    wait_restored,
+)
 
 # In shard 0 and in shard 1.
 PAIRS = [(f"bank:{EU}:{{bar}}{number}", f"bank:{US}:{{foo}}{number}") for number in range(16)]
+
+
+def is_locked(node: Node, key: str) -> bool:
+    try:
+        node.redis.get(key)
+    except redis.ResponseError:
+        return True
+    return False
 
 
 def start_transfers(nodes: Nodes, archive: Path) -> tuple[Node, list[Writer]]:
@@ -32,14 +53,22 @@ def test_a_whole_restore_refuses_a_time_with_locks_of_a_missing_region_and_names
     covered(archive, EU, AP)
     destroy(nodes)
     first = archiving(nodes.init(US), archive)
-    refusal = first.refuses_restore("--wait-for", f"{US},{AP}", "--to-time", utc(during))
+
+    def refusal_at(ms: int) -> str:
+        done = lightcone("restore", "--config", first.config, "--wait-for", f"{US},{AP}", "--to-time", utc(ms))
+        if done.returncode == 0:
+            shutil.rmtree(first.data)
+        return done.stderr if done.returncode else ""
+
+    # Now and then, no key of that region is locked.
+    refusal = next(filter(None, map(refusal_at, range(during, during - 200, -5))))
     assert f"add {EU} to --wait-for" in refusal
     plan = first.restore("--wait-for", f"{US},{AP}", "--to-time", re.findall("--to-time '(.*)'", refusal)[0])
     add_spares(nodes, first.start(), archive, *plan["spares"])
     wait_restored(first)
     for paid, received in PAIRS:
-        amount = wait_until(lambda key=received: first.redis.incrby(key, 0), "the key in us-east is not locked")
-        assert int(first.redis.get(paid)) == -amount
+        [amount] = wait_until(lambda key=received: [first.redis.incrby(key, 0)], "the key in us-east is not locked")
+        assert int(first.redis.get(paid) or 0) == -amount
 
 
 def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes, tmp_path: Path) -> None:
@@ -57,10 +86,10 @@ def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes
         assert done.returncode == 0, done.stderr
         warnings += done.stderr
         node.start()
-    assert f"locked keys whose home is {EU}" in warnings
     for node in (lower, upper):
         nodes.join(node, AP).start()
     received = wait_until(lambda: [upper.redis.incrby(key, 0) for _, key in PAIRS], "the locks are released")
+    assert (f"locked keys whose home is {EU}" in warnings) == any(is_locked(lower, key) for key, _ in PAIRS)
     for node in (lower, upper):
         nodes.join(node, EU).start()
     assert wait_until(lambda: [-lower.redis.incrby(key, 0) for key, _ in PAIRS], "the region is back") == received

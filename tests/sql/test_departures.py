@@ -4,7 +4,7 @@ import pytest
 from changes.consumers import lines
 from harness import Cluster, wait_until
 from redis.crc import key_slot
-from sessions import AP, EU, US, at, create_shop, refusal
+from sessions import AP, EU, US, at, create_shop, refusal, value
 from sharded import sharded
 from spares import growth, wait_for_operation, with_spares
 
@@ -50,14 +50,17 @@ def test_stranded_writes_follow_a_split_and_prevent_a_move(tmp_path):
         assert not is_listed(TARGET), "the split has left a hidden copy"
 
 
-def test_a_purge_is_refused_during_a_move(shards):
+def test_a_purge_during_a_move_covers_both_copies(shards):
+    secret = "Cnry5Wq"
+    at(shards, US).run("psql", "-c", f"CREATE TABLE notes AS SELECT '{secret}'::text AS note")
     at(shards, US).run("psql", "-c", "INSERT INTO t SELECT generate_series(2, 50000), 0")
     shards.cli(*MOVE, "--no-wait")
     wait_until(lambda: "copying" in str(growth(shards)["operation"]), "the move begins")
-    refused = shards.run("erase", "purge")
-    assert refused.returncode != 0 and "are moving" in refused.stderr
-    assert wait_for_operation(shards)["state"] == "done"
+    at(shards, US).run("psql", "-c", "DELETE FROM notes")
     shards.cli("erase", "purge")
+    assert wait_for_operation(shards)["state"] == "done"
+    assert value(at(shards, US).connect(), "SELECT count(*) FROM t") == 50_000
+    assert [it for it in shards.data.rglob("*") if it.is_file() and secret.encode() in it.read_bytes()] == []
 
 
 def test_a_feed_over_all_shards_needs_the_whole_database_before_and_after_a_move(shards, tmp_path):

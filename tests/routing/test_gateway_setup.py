@@ -86,7 +86,8 @@ def test_django_gets_its_certificate_serves_chromium_over_http2_and_survives_the
         command = ["bash", "-c", f"cd {tmp_path} && exec {localized(gateway_command, replacements)}"]
         gateway = Server(command, (host, port), tmp_path / f"gateway-{region}.log", **environment)
         gateways[region] = stack.enter_context(gateway)
-        assert verified_names(gateway.address, NAME, pebble.root) == {NAME}
+        own, shared = sorted(verified_names(gateway.address, NAME, pebble.root))
+        assert own.endswith(f".gateway.{NAME}") and shared == NAME
     wait_healthy(cluster, "shop")
 
     home = home_that_trusts(pebble.root, tmp_path / "home")

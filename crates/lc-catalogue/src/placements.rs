@@ -58,10 +58,10 @@ impl Placed {
         Some(Placed { policy, target: self.target.clone() }.settled(regions))
     }
 
-    /// The state after the removal of a region; `regions` are the remaining ones.
-    pub(crate) fn without(&self, region: &str, regions: &Regions) -> Placed {
+    /// The state after the removal of a region; `regions` are the remaining ones, and `heirs` their names by preference.
+    pub(crate) fn without(&self, region: &str, regions: &Regions, heirs: &[String]) -> Placed {
         let placement = off(&self.policy.placement, region);
-        let writers = without_home(&self.policy.writers, region, &placement, regions.keys());
+        let writers = without_home(&self.policy.writers, region, &placement, heirs);
         let failover = self.policy.failover.without(region);
         let policy = Policy { placement, writers, failover, ..self.policy.clone() };
         // If no region of the target remains, the table keeps its placement.

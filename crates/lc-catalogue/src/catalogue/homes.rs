@@ -229,11 +229,26 @@ impl Catalogue {
         self.primaries.heirs.retain(|_, heirs| !heirs.is_empty());
     }
 
+    /// The regions that can replace a home which leaves the cluster, best first: those whose primary can write.
+    pub(super) fn heirs_of(&self, gone: &str) -> Vec<String> {
+        let primaries = self.homes().nodes;
+        let has_data =
+            |id: NodeId| self.nodes.get(&id.0).is_some_and(|it| it.instance.is_some() || it.incarnation == 0);
+        let serves = |region: &String| primaries.get(region).is_some_and(|id| has_data(*id) && self.can_write(*id));
+        let mut heirs = Vec::from_iter(self.regions.keys().filter(|region| *region != gone).cloned());
+        // The logs of earlier releases must give the same catalogue here.
+        if self.level() >= Level::APPLICATIONS {
+            heirs.sort_by_key(|region| !serves(region));
+        }
+        heirs
+    }
+
     /// A region has left: another one takes over the keys that name it as their home.
     pub(super) fn inherit(&mut self, gone: &str) {
         let by_name = |policy: &Policy| matches!(policy.writers, Writers::Home(Home::Segment(_)));
         let tables = self.declared().filter_map(|table| Some((table.name(), table.policy()?)));
-        let heir = |policy: &Policy| self.regions.keys().find(|region| policy.placement.holds(region)).cloned();
+        let heirs = self.heirs_of(gone);
+        let heir = |policy: &Policy| heirs.iter().find(|region| policy.placement.holds(region)).cloned();
         let inherited = tables.filter(|(_, policy)| by_name(policy));
         let inherited: Vec<_> =
             inherited.filter_map(|(table, policy)| Some((table.to_owned(), heir(policy)?))).collect();
@@ -241,14 +256,9 @@ impl Catalogue {
     }
 }
 
-/// The dials of a table after a region has left: the first region that has the table takes the place of its home.
-pub(crate) fn without_home<'a>(
-    writers: &Writers,
-    gone: &str,
-    placement: &Placement,
-    mut left: impl Iterator<Item = &'a String>,
-) -> Writers {
-    let heir = left.find(|region| placement.holds(region));
+/// The dials of a table after a region has left: the first heir that has the table takes the place of its home.
+pub(crate) fn without_home(writers: &Writers, gone: &str, placement: &Placement, heirs: &[String]) -> Writers {
+    let heir = heirs.iter().find(|region| placement.holds(region));
     match (writers, heir) {
         (Writers::Home(home), Some(heir)) => Writers::Home(home.inherited(gone, heir)),
         _ => writers.clone(),
@@ -358,6 +368,27 @@ mod tests {
         assert_eq!(Catalogue::restore(&catalogue.snapshot()), Ok(catalogue.clone()));
         apply(&mut catalogue, 24, alter("orders", &[("writers", "home")], None)).expect("the same primary");
         assert_eq!(listed(&catalogue), [true, true]);
+    }
+
+    #[test]
+    fn a_region_that_cannot_write_does_not_replace_a_removed_home() {
+        let (known, excluded) = Default::default();
+        let report = lc_policy::Report { node: 3, version: 0, known, excluded, last: (3, 0), can_write: false };
+        for is_reinitialized in [false, true] {
+            let mut catalogue = cluster();
+            let nodes = [1, 2, 3].map(NodeId).to_vec();
+            apply(&mut catalogue, 12, Change::Level { level: Level::APPLICATIONS.0, nodes }).expect("never refused");
+            prepared(&mut catalogue, 20, &create("orders", &[("writers", "home(oslo)")])).expect("right");
+            prepared(&mut catalogue, 21, &create("users", &[("writers", "home(segment(2))")])).expect("right");
+            match is_reinitialized {
+                true => assert!(catalogue.renew_node(NodeId(3), 0).is_ok()),
+                false => assert!(catalogue.note_report(&report)),
+            }
+            apply(&mut catalogue, 30, Change::RemoveRegion { region: "oslo".to_owned() }).expect("others are left");
+            for key in ["orders:1", "users:oslo:1"] {
+                assert_eq!(primary(&catalogue, key).expect("a home").1, "paris", "{key}");
+            }
+        }
     }
 
     #[test]

@@ -310,15 +310,16 @@ impl Catalogue {
     /// The tables that name `region`, with their dials after the removal and the note for their history. Refused if a table's dials could not be kept then.
     fn tables_without(&self, region: &str, anew_in: Option<&str>) -> Result<Vec<(String, Placed, String)>, Refused> {
         let leaving = Leaving::of(&self.regions, &self.nodes, self.level(), region);
-        let mut narrowed = Vec::new();
+        let (heirs, mut narrowed) = (self.heirs_of(region), Vec::new());
         for table in self.declared() {
             let placed = table.placed().expect("declared() gives tables with a policy");
-            let (after, note) = match (placed.without(region, &leaving.regions).within(&leaving.after), anew_in) {
+            let (after, note) = match (placed.without(region, &leaving.regions, &heirs).within(&leaving.after), anew_in)
+            {
                 (after, _) if after.lies_somewhere() => (after, format!("region {region} left the cluster")),
                 (after, Some(anew_in)) => {
                     let note = format!("region {region} was lost with all records; the table starts over in {anew_in}");
                     // Only now is there a region that can take over the table's home.
-                    (after.anew_in(anew_in, &leaving.regions).without(region, &leaving.regions), note)
+                    (after.anew_in(anew_in, &leaving.regions).without(region, &leaving.regions, &heirs), note)
                 }
                 (_, None) => return Err(refuse_last(table.name(), &placed, region, &self.regions)),
             };

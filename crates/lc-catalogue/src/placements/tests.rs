@@ -106,7 +106,7 @@ fn a_region_that_leaves_is_taken_off_where_a_table_lies_and_where_it_is_on_its_w
         // No remaining region has the records.
         ("oslo", "paris", "[] -> [paris]"),
     ] {
-        assert_eq!(shown(&between(lies, wanted).without("oslo", &stay)), then, "{lies} to {wanted}");
+        assert_eq!(shown(&between(lies, wanted).without("oslo", &stay, &[])), then, "{lies} to {wanted}");
     }
 }
 

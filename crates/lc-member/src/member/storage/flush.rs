@@ -29,7 +29,7 @@ impl Member {
         let enough = if even_if_small { 1 } else { self.settings.dirty_bytes_max };
         let wanted = self.records.table.dirty_bytes() >= enough
             || self.rows_want_flush()
-            || self.passes.retention.wants_flush(self.write_path.journal.appended())
+            || self.passes.retention.wants_flush(self.write_path.journal.appended(), &self.settings.disk)
             || self.passes.retention.lacks(self.write_path.journal.current_key_since())
             || self.state_transfer.wants_flush()
             || self.foreign_rows.wants_flush()

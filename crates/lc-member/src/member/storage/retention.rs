@@ -99,9 +99,10 @@ impl Retention {
         self.flushed < position
     }
 
-    /// Whether the journal has outgrown the store, although few rows changed: a restart would read all of that again.
-    pub(crate) fn wants_flush(&self, appended: Position) -> bool {
-        appended.0.saturating_sub(self.flushed.0) > UNFLUSHED_BYTES_MAX
+    /// Whether the journal has outgrown the store, although few rows changed: a restart would read all of that again,
+    /// and none of it can be dropped.
+    pub(crate) fn wants_flush(&self, appended: Position, bounds: &DiskBounds) -> bool {
+        appended.0.saturating_sub(self.flushed.0) > bounds.journal_retain_bytes.clamp(1 << 20, UNFLUSHED_BYTES_MAX)
     }
 
     /// Checks every few seconds which part of the journal can be dropped.
@@ -444,6 +445,13 @@ mod tests {
         let (none, all) = (BTreeMap::new(), vector(1000, 1000));
         let facts = Facts { flushed: Position(399), ..facts(&none, &[(2, Some(&all))]) };
         assert_eq!(facts.cutoff(&spans()), (Position(300), Some(Kept::Unflushed)));
+    }
+
+    #[test]
+    fn rewrites_of_one_row_cause_a_flush_once_they_exceed_the_retention() {
+        let bounds = DiskBounds { journal_retain_bytes: 2 << 20, ..DiskBounds::default() };
+        let wants = |appended, bounds| super::Retention::new(Position(0)).wants_flush(Position(appended), bounds);
+        assert!(wants(3 << 20, &bounds) && !wants(2 << 20, &bounds) && !wants(3 << 20, &DiskBounds::default()));
     }
 
     #[test]

@@ -62,7 +62,8 @@ impl Member {
         self.write_path.last_seq = self.replicator.applied().get(self.me);
         self.write_path.next_seq = self.write_path.last_seq + 1;
         self.replicator.begin_incarnation(self.me);
-        self.health.forget_stale_data();
+        // A restored or copied directory can meet a peer before it learns that the operator has reinitialized it.
+        self.counters.alarms -= u64::from(self.health.forget_stale_data());
         Ok(())
     }
 }

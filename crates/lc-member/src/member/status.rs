@@ -96,6 +96,8 @@ pub struct Health {
     pub(crate) is_removed: bool,
     /// Why this node's data counts as older than what it had acknowledged.
     stale_data: Option<String>,
+    /// Whether that counts as a violated invariant.
+    pub(super) is_stale_data_counted: bool,
     /// Why no write is executed yet; peers' entries are still applied.
     waiting: Option<String>,
     /// Whether reads wait as long as writes do.
@@ -231,9 +233,11 @@ impl Health {
         self.refusal.is_some() || self.stale_data.is_some() || self.waiting.is_some()
     }
 
-    pub(super) fn forget_stale_data(&mut self) {
+    /// Returns whether it was counted as a violated invariant.
+    pub(super) fn forget_stale_data(&mut self) -> bool {
         self.stale_data = None;
         self.last_alarm.take_if(|alarm| matches!(alarm, Alarm::StaleData { .. }));
+        std::mem::take(&mut self.is_stale_data_counted)
     }
 
     /// Notes an alarm; returns whether it is new, because a peer repeats it with each of its messages.

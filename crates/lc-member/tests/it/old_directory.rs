@@ -116,7 +116,9 @@ fn an_old_directory_is_noticed_and_goes_on_as_another_incarnation() {
     let refused = town.set(0, "forked").unwrap_err().to_string();
     assert!(refused.contains("lacks acknowledged writes"), "{refused}");
 
+    assert_eq!(town.members[0].counters().alarms, 1);
     town.members[0].begin_incarnation(1).unwrap();
+    assert_eq!(town.members[0].counters().alarms, 0, "the reinitialization explains it");
     town.pass(3000);
     town.set(0, "new").unwrap();
     town.pass(300);

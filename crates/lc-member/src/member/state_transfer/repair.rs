@@ -198,8 +198,11 @@ impl Member {
             self.state_transfer.repairs.diverged.insert(*peer, of_peer);
         }
         // An empty node that joins a restored cluster finds old writes under its id, until it gets its incarnation.
-        let is_expected = matches!(alarm, Alarm::StaleData { .. }) && self.state_transfer.newcomer.is_some();
-        self.counters.alarms += u64::from(self.health.alarm(alarm) && !is_expected);
+        let is_stale = matches!(alarm, Alarm::StaleData { .. });
+        if self.health.alarm(alarm) && !(is_stale && self.state_transfer.newcomer.is_some()) {
+            self.counters.alarms += 1;
+            self.health.is_stale_data_counted |= is_stale;
+        }
     }
 
     /// A peer has the same records again.

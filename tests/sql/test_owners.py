@@ -94,6 +94,27 @@ SCRIPTS = {
         admin: REVOKE SELECT ON t FROM {bob}; SELECT 1 / 0
         bob: TABLE t
     """,
+    "own grants": """
+        admin: CREATE TABLE t (id int)
+        admin: BEGIN; GRANT SELECT ON t TO {bob}; SELECT has_table_privilege('{bob}', 't', 'select')
+        admin: SAVEPOINT a; SET LOCAL ROLE {bob}; TABLE t
+        admin: RESET ROLE; REVOKE SELECT ON t FROM {bob}; SET LOCAL ROLE {bob}; TABLE t
+        admin: ROLLBACK TO a; SELECT has_table_privilege('{bob}', 't', 'select')
+        admin: CREATE ROLE {team}_new; SELECT count(*) FROM pg_roles WHERE rolname = '{team}_new'
+        admin: GRANT INSERT ON t TO {team}_new; SET LOCAL ROLE {team}_new; INSERT INTO t VALUES (1)
+        admin: ROLLBACK; SELECT has_table_privilege('{bob}', 't', 'select')
+        admin: GRANT CREATE ON SCHEMA public TO {ann}
+        ann: BEGIN; CREATE TABLE u (id int); INSERT INTO u VALUES (1); GRANT SELECT ON u TO {bob}; TABLE u
+        admin: REVOKE CREATE ON SCHEMA public FROM {ann}
+        ann: CREATE TABLE v ()
+    """,
+    "own password": """
+        ann: ALTER ROLE {ann} PASSWORD 'other'
+        ann: ALTER ROLE CURRENT_USER PASSWORD 'third'
+        ann: ALTER ROLE {bob} PASSWORD 'other'
+        ann: ALTER ROLE {ann} PASSWORD 'other' SUPERUSER
+        ann: ALTER ROLE {ann} CREATEDB
+    """,
 }
 
 
@@ -167,6 +188,15 @@ def test_a_failed_commit_takes_its_grants_and_roles_back(database):
     assert failure(first, "COMMIT") == "40001"
     assert not value(second, f"SELECT has_table_privilege('{name}', 't', 'select')")
     first.execute(f"CREATE ROLE {name}_new")
+
+
+def test_a_user_signs_in_with_the_password_that_it_has_set(database):
+    user = replace(database, user=unique_name())
+    database.connect().execute(f"CREATE USER {user.user} PASSWORD 'old'; GRANT CONNECT ON DATABASE {user.name} TO {user.user}")
+    user.connect(password="old").execute("ALTER USER CURRENT_USER PASSWORD 'new'")
+    assert value(user.connect(password="new"), "SELECT current_user") == user.user
+    with pytest.raises(psycopg.OperationalError, match="password"):
+        user.connect(password="old")
 
 
 def test_public_opens_a_database_only_with_connect(database):

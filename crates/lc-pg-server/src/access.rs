@@ -26,7 +26,16 @@ pub(crate) struct ClusterAccess {
     identity: Arc<Identity>,
     /// From `SET ROLE`.
     role: RefCell<Option<String>>,
+    uncommitted: RefCell<Uncommitted>,
     cached: RefCell<Cached>,
+}
+
+/// The transaction's edits of users.
+#[derive(Default)]
+struct Uncommitted {
+    edits: Vec<Edit>,
+    /// The users after them, and the epoch of the node's users to which they were applied.
+    after: Option<(u64, Arc<Directory>)>,
 }
 
 /// Valid during one epoch of the node's users.
@@ -50,13 +59,6 @@ impl Identity {
         self.is_operator || test(&server.node.principal(&self.user, &self.region))
     }
 
-    fn rights(&self, server: &SqlServer, database: &str) -> SqlRights {
-        match self.is_operator {
-            true => SqlRights::owner(),
-            false => rights_in(server, &server.node.principal(&self.user, &self.region), database),
-        }
-    }
-
     /// The error for a user who may not read, or else change, a database.
     pub fn refusal(&self, server: &SqlServer, database: &str, writes: bool) -> Error {
         let (verb, rules) = if writes { ("change", "+@read +@write") } else { ("read", "+@read") };
@@ -77,7 +79,7 @@ fn rights_in(server: &SqlServer, principal: &Principal, database: &str) -> SqlRi
 }
 
 pub(crate) fn may_connect(server: &SqlServer, identity: &Identity) -> bool {
-    identity.rights(server, &identity.database).may_connect()
+    identity.may(server, |user| rights_in(server, user, &identity.database).may_connect())
 }
 
 pub(crate) fn is_superuser(principal: &Principal) -> bool {
@@ -90,6 +92,7 @@ impl ClusterAccess {
             server: server.clone(),
             identity: identity.clone(),
             role: RefCell::default(),
+            uncommitted: RefCell::default(),
             cached: RefCell::default(),
         }
     }
@@ -97,24 +100,41 @@ impl ClusterAccess {
     /// The permissions of a user, or of a member that has nothing but this role.
     fn principal_of(&self, role: &str) -> Arc<Principal> {
         let (directory, region) = (self.directory(), &self.identity.region);
-        if directory.user(role).is_some() {
+        let is_user = directory.user(role).is_some();
+        if is_user && self.uncommitted.borrow().edits.is_empty() {
             return self.server.node.principal(role, region);
         }
+        let directory = if is_user { directory } else { Arc::new(directory.with_only_role(role)) };
         let jurisdictions = self.server.node.catalogue().region(region).map(|it| it.jurisdictions.clone());
-        Arc::new(Principal::new(&directory.with_only_role(role), role, region, &jurisdictions.unwrap_or_default()))
+        Arc::new(Principal::new(&directory, role, region, &jurisdictions.unwrap_or_default()))
+    }
+
+    /// The permissions of the session's user. A dropped user has none, even if a role has taken its name.
+    fn user(&self) -> Arc<Principal> {
+        let Identity { user, region, .. } = &*self.identity;
+        if self.directory().user(user).is_some() {
+            self.principal_of(user)
+        } else {
+            self.server.node.principal(user, region)
+        }
+    }
+
+    fn user_is_superuser(&self) -> bool {
+        self.identity.is_operator || is_superuser(&self.user())
     }
 
     /// Whether the session's permissions pass a test. A role that its user may not assume, or no longer, has none.
     fn may(&self, test: impl Fn(&Principal) -> bool) -> bool {
         match &*self.role.borrow() {
-            None => self.identity.may(&self.server, test),
+            None => self.identity.is_operator || test(&self.user()),
             Some(role) => self.may_assume(role) && test(&self.principal_of(role)),
         }
     }
 
     fn rights(&self, database: &str) -> SqlRights {
         match &*self.role.borrow() {
-            None => self.identity.rights(&self.server, database),
+            None if self.identity.is_operator => SqlRights::owner(),
+            None => rights_in(&self.server, &self.user(), database),
             Some(role) if self.may_assume(role) => rights_in(&self.server, &self.principal_of(role), database),
             Some(_) => SqlRights::default(),
         }
@@ -169,8 +189,7 @@ impl ClusterAccess {
 
     /// The users and roles that the user may know of.
     pub fn users(&self) -> Vec<UserInfo> {
-        let (directory, own, sees_all) =
-            (self.directory(), self.identity.user.as_str(), self.identity.may(&self.server, is_superuser));
+        let (directory, own, sees_all) = (self.directory(), self.identity.user.as_str(), self.user_is_superuser());
         let roles = directory
             .roles()
             .keys()
@@ -193,7 +212,7 @@ impl ClusterAccess {
                 oid: if name == DEFAULT_USER { DEFAULT_USER_OID } else { oid },
                 name: name.to_owned(),
                 is_superuser: name == own && sees_all
-                    || is_superuser(&self.server.node.principal(name, &self.identity.region)),
+                    || directory.user(name).is_some() && is_superuser(&self.principal_of(name)),
                 may_create_databases: directory.rules(name).is_some_and(|it| {
                     it.grants.on(Grants::CLUSTER, Securable::DATABASE.id).intersects(Privileges::CREATE)
                 }),
@@ -216,7 +235,7 @@ impl ClusterAccess {
     }
 
     fn has_admin_right(&self) -> bool {
-        // A superuser can assume any role, but must not gain this right by it.
+        // A superuser can assume any role or grant it to itself, but must not gain this right by it.
         let test = |it: &Principal| it.has_right(Right::Admin);
         self.identity.may(&self.server, test) && self.may(test)
     }
@@ -230,10 +249,15 @@ impl Access for ClusterAccess {
         }
     }
 
+    fn preview(&self, edits: Vec<Edit>) {
+        self.uncommitted.replace(Uncommitted { edits, after: None });
+        self.cached.take();
+    }
+
     fn may_assume(&self, role: &str) -> bool {
         let directory = self.directory();
         lc_sql::roles_of(&directory, &self.identity.user).contains(role)
-            || directory.rules(role).is_some() && self.identity.may(&self.server, is_superuser)
+            || directory.rules(role).is_some() && self.user_is_superuser()
     }
 
     fn is_member(&self, role: &str) -> bool {
@@ -265,7 +289,16 @@ impl Access for ClusterAccess {
     }
 
     fn directory(&self) -> Arc<Directory> {
-        self.server.node.0.access().shared_directory()
+        let epoch = self.server.node.0.access_epoch();
+        let committed = self.server.node.0.access().shared_directory();
+        let Uncommitted { edits, after } = &mut *self.uncommitted.borrow_mut();
+        if edits.is_empty() {
+            return committed;
+        }
+        after.take_if(|(applied_at, _)| *applied_at != epoch);
+        // If another session has made the edits invalid, the commit fails.
+        let apply = || committed.apply(&UserChange::Edit(edits.clone()), true).map_or(committed.clone(), Arc::new);
+        after.get_or_insert_with(|| (epoch, apply())).1.clone()
     }
 
     fn is_dropped(&self, database: &str) -> bool {

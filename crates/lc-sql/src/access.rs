@@ -27,6 +27,8 @@ pub type Hashes = BTreeMap<String, BTreeMap<String, String>>;
 pub trait Access {
     /// From now on, the privileges are those of this role, or else those of the user.
     fn act_as(&self, role: Option<&str>);
+    /// From now on, the session sees the users as if these uncommitted edits were made.
+    fn preview(&self, edits: Vec<Edit>);
     /// Whether the user may run `SET ROLE` for this role.
     fn may_assume(&self, role: &str) -> bool;
     /// Whether the session acts as this role, or as a member of it.

@@ -163,7 +163,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.outlives_transaction(is_committed));
         state.settings.end_transaction(is_committed);
         state.dropped_at_commit.clear();
-        state.user_edits.truncate(0);
+        state.truncate_user_edits(0);
         (state.moved_into, state.oldest_moved_ms) = Default::default();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
         (self.copy, self.block) = (None, Block::default());
@@ -385,7 +385,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.savepoint_count < Some(savepoint.number));
         self.txn.rollback_to(savepoint.rows);
         self.state.deferred.rollback_to(&savepoint.deferred);
-        self.state.user_edits.truncate(savepoint.user_edits);
+        self.state.truncate_user_edits(savepoint.user_edits);
         self.state.settings.restore(savepoint.settings.clone());
     }
 

@@ -39,6 +39,12 @@ impl Session {
         let is_for_owners = match statement {
             Statement::Grant(_) | Statement::Revoke(_) | Statement::DefaultPrivileges { .. } => true,
             Statement::AlterRoleSet { name, .. } => name.as_deref().is_none_or(|name| name == self.state.role()),
+            // Many clients may share the default user.
+            Statement::AlterRole { name, options } => {
+                name.as_deref().is_none_or(|name| name == self.state.role())
+                    && self.state.role() != DEFAULT_USER
+                    && options.iter().all(|option| option.name == "password")
+            }
             _ => false,
         };
         if !access(&self.state)?.is_superuser() && !is_for_owners {
@@ -96,7 +102,7 @@ fn change_users(state: &mut State, edits: Vec<Edit>, is_deferred: bool) -> Resul
         return state.defer_user_edits(edits);
     }
     if !state.is_superuser() {
-        state.users_after(&edits)?;
+        state.check_user_edits(&edits)?;
     }
     access(state)?.change_users(edits)
 }

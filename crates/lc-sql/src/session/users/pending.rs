@@ -9,6 +9,7 @@ use lc_acl::{Directory, Edit, EditKind, Grants, UserChange};
 use lc_sql_types::{Result, bail, error};
 
 use super::{EDITS_MAX, access};
+use crate::access::Access;
 use crate::session::State;
 
 /// Of the 8 KiB of a user or role, only a superuser can fill the rest.
@@ -17,8 +18,6 @@ const OWNERS_BYTES_MAX: usize = 7 << 10;
 #[derive(Default)]
 pub(crate) struct PendingEdits {
     edits: Vec<Edit>,
-    /// The users after them, against which later statements of the transaction check their names.
-    after: Option<Arc<Directory>>,
     /// Once they are applied: the edits that undo them.
     undo: Vec<Edit>,
 }
@@ -26,11 +25,6 @@ pub(crate) struct PendingEdits {
 impl PendingEdits {
     pub fn len(&self) -> usize {
         self.edits.len()
-    }
-
-    pub fn truncate(&mut self, count: usize) {
-        self.edits.truncate(count);
-        (self.after, self.undo) = (None, Vec::new());
     }
 
     /// Many grants to one role become one edit.
@@ -52,23 +46,27 @@ impl PendingEdits {
 impl State {
     /// All users and roles, as the transaction has left them.
     pub fn directory(&self) -> Option<Arc<Directory>> {
-        let (committed, pending) = (self.access()?.directory(), &self.user_edits);
-        if pending.edits.is_empty() {
-            return Some(committed);
-        }
-        let replay = || committed.apply(&UserChange::Edit(pending.merged()), true).ok().map(Arc::new);
-        Some(pending.after.clone().or_else(replay).unwrap_or(committed))
+        self.access().map(Access::directory)
     }
 
     /// Keeps edits for the commit.
     pub(super) fn defer_user_edits(&mut self, edits: Vec<Edit>) -> Result<()> {
-        self.user_edits.after = Some(Arc::new(self.users_after(&edits)?));
+        self.check_user_edits(&edits)?;
         self.user_edits.edits.extend(edits);
-        Ok(())
+        access(self).map(|access| access.preview(self.user_edits.merged()))
+    }
+
+    /// Forgets all edits after the first `count`.
+    pub(in crate::session) fn truncate_user_edits(&mut self, count: usize) {
+        self.user_edits.undo.clear();
+        if count < self.user_edits.len() {
+            self.user_edits.edits.truncate(count);
+            self.access().inspect(|access| access.preview(self.user_edits.merged()));
+        }
     }
 
     /// Fails if the edits are invalid, or leave a superuser no space in the rules of some role.
-    pub(super) fn users_after(&self, edits: &[Edit]) -> Result<Directory> {
+    pub(super) fn check_user_edits(&self, edits: &[Edit]) -> Result<()> {
         let before = self.directory().unwrap_or_default();
         let after = before.apply(&UserChange::Edit(edits.to_vec()), true);
         let after = after.map_err(|why| error!(INVALID_PARAMETER_VALUE, "{why}"))?;
@@ -77,7 +75,7 @@ impl State {
         match edits.iter().find(is_overfull).filter(|_| !self.is_superuser()) {
             Some(Edit { name, .. }) => Err(error!(PROGRAM_LIMIT_EXCEEDED, "role \"{name}\" has too many privileges")
                 .with_hint("Grant them to another role, or use a key pattern such as ~sql@shop:public.*.")),
-            None => Ok(after),
+            None => Ok(()),
         }
     }
 
@@ -89,6 +87,7 @@ impl State {
         if edits.len() > EDITS_MAX {
             bail!(PROGRAM_LIMIT_EXCEEDED, "a transaction can change at most {EDITS_MAX} roles");
         }
+        access(self)?.preview(Vec::new());
         self.user_edits.undo = access(self)?.directory().undo(&edits);
         access(self)?.change_users(edits)
     }

@@ -82,7 +82,7 @@ def test_the_node_names_its_lost_writes_and_serves_again_once_they_are_given_up(
     assert value(admin, "SELECT count(*) FROM totals") == 5
 
 
-def test_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes, tmp_path):
+def test_rewrites_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes, tmp_path):
     server = serve_sql(first := nodes.init(US))
     first.start()
     lost, third = (nodes.join(first, region) for region in (EU, AP))
@@ -98,6 +98,8 @@ def test_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes, tmp_pat
     for statement in ("DELETE FROM lines", "DELETE FROM totals", "CREATE UNIQUE INDEX once ON lines (n, crdb_region)"):
         client.execute(statement)
     client.execute("CREATE INDEX ON orders (id)")
+    for change in ("ADD note text DEFAULT 'a'", "ALTER id TYPE numeric USING id * 1.0", "ADD at serial"):
+        admin.execute(f"ALTER TABLE orders {change}")
     lost.stop(is_crash=True)
     shutil.rmtree(lost.data)
     must("restore", "--config", lost.config, "--from", tmp_path / "backup")
@@ -110,5 +112,6 @@ def test_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes, tmp_pat
     client = europe.connect()
     assert value(client, "SELECT array_agg(indexrelid::regclass::text) FROM pg_index WHERE indcheckxmin") == ["once"]
     assert value(client, f"SELECT count(*) FROM orders WHERE id = 1 AND crdb_region = '{EU}'") == 1
+    assert client.execute("SELECT id::text, note, at > 0 FROM orders").fetchall() == [("1.0", "a", True)]
     with pytest.raises(psycopg.errors.UniqueViolation):
         client.execute("INSERT INTO lines VALUES (7, NULL)")

@@ -36,6 +36,8 @@ struct Progress {
     next_search: Duration,
     /// The result of [`losses`] at the last search.
     losses: Vec<(Partition, u32)>,
+    /// The losses after which the rewritten tables have their rows again.
+    recovered: Vec<(Partition, u32)>,
     /// By the index's oid.
     failures: BTreeMap<u32, Failure>,
 }
@@ -90,6 +92,13 @@ pub(crate) fn review(server: &Arc<SqlServer>) {
     }
 }
 
+/// False while a dropped map may have the only copy of some rows, from a backup.
+pub(crate) fn has_recovered_rows(server: &SqlServer, database: &str, oid: u32) -> bool {
+    let losses = losses(&server.node.catalogue(), database);
+    let progress = || server.index_repair.0.lock().get(&(database.to_owned(), oid)).cloned();
+    losses.is_empty() || progress().is_some_and(|progress| progress.lock().recovered == losses)
+}
+
 /// The restricted partitions all of whose nodes have been reinitialized, each with the sum of their incarnations.
 fn losses(catalogue: &Catalogue, database: &str) -> Vec<(Partition, u32)> {
     if catalogue.nodes().all(|node| node.incarnation == 0) {
@@ -120,21 +129,20 @@ fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mu
     });
     let mut session = sessions::open(server, &identity, Client::Node(Box::new(|| false)))?;
     let losses = progress.lock().losses.clone();
-    let unchecked = session.note_losses(&losses)?;
+    let (tables, constraints) = session.note_losses(&losses)?;
+    let check = |session: &mut lc_sql::Session, oid: &u32| -> Result<()> {
+        if let Some(fault) = session.check_after_loss(*oid)? {
+            tracing::error!(database = identity.database, "after a loss of writes, {fault}");
+        }
+        Ok(())
+    };
+    tables.iter().try_for_each(|oid| check(&mut session, oid))?;
+    progress.lock().recovered = losses;
     let unusable = session.unusable_indexes()?;
     progress.lock().failures.retain(|oid, _| unusable.iter().any(|it| it.0 == *oid));
     // Without the index of its parent, the check of a foreign key would be slow.
     if unusable.len() == progress.lock().failures.len() {
-        for oid in &unchecked {
-            if let Some(constraint) = session.check_after_loss(*oid)? {
-                let database = &identity.database;
-                tracing::error!(
-                    database,
-                    constraint,
-                    "after a loss of writes, rows violate a constraint; it is now NOT VALID"
-                );
-            }
-        }
+        constraints.iter().try_for_each(|oid| check(&mut session, oid))?;
     }
     if unusable.is_empty() || !has_common_rules(server) {
         return Ok(unusable.is_empty());

@@ -45,7 +45,7 @@ fn maintain(server: &Arc<SqlServer>, database: String, oid: u32, entry: Weak<()>
     let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
     let identity = Identity {
         user: OPERATOR.to_owned(),
-        database,
+        database: database.clone(),
         oid,
         pid,
         region,
@@ -56,6 +56,6 @@ fn maintain(server: &Arc<SqlServer>, database: String, oid: u32, entry: Weak<()>
     if let Ok(session) =
         sessions::open(server, &Arc::new(identity), Client::Node(Box::new(move || entry.strong_count() == 0)))
     {
-        session.maintain(INTERVAL);
+        session.maintain(INTERVAL, || crate::index_repair::has_recovered_rows(server, &database, oid));
     }
 }

@@ -10,6 +10,12 @@ use crate::{Fault, LockMode, LockWait, Partition, Partitions, StorageId, Write, 
 impl Transaction {
     /// Does the pending work of this node's primaries, between transactions. The next call repeats whatever fails.
     pub fn maintain(&self) {
+        self.maintain_locks();
+        self.collect(true);
+    }
+
+    /// The part of [`Transaction::maintain`] that deletes no map.
+    pub fn maintain_locks(&self) {
         self.end_deadlocks();
         for partition in self.partitions().unwrap_or_default().iter() {
             if self.place(partition).is_ok_and(|place| place.is_primary) {
@@ -20,7 +26,6 @@ impl Transaction {
                 former.end();
             }
         }
-        self.collect(true);
     }
 
     /// Deletes the maps that were dropped or abandoned, unless a snapshot may still read them. In a database with

@@ -19,6 +19,7 @@ fn empty(cx: &Context, header: Header, options: &[NamedOption]) -> Result<Table>
     let (options, storage) = (options::new(options)?, cx.txn.create_storage()?);
     let (locality, partitions) = (Locality::Primary, Partitions::MAIN);
     Ok(Table {
+        rewrites: Vec::new(),
         header,
         storage,
         columns: vec![],

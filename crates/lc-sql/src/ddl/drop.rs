@@ -151,6 +151,7 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
         if !named.contains(&oid) {
             cx.session.notice(error!(SUCCESSFUL_COMPLETION, "truncate cascades to table \"{}\"", table.name));
         }
+        table.rewrites.clear();
         for storage in table.storages_mut() {
             cx.txn.drop_storage(std::mem::replace(storage, cx.txn.create_storage()?))?;
         }

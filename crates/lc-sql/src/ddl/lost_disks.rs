@@ -1,7 +1,8 @@
 //! Brings indexes and constraints into line with a restricted partition that has lost all its disks.
 //!
 //! Its rows then come from a backup, while the schema and the other partitions are current. So it lacks the entries of
-//! later indexes, and its rows may violate later constraints, or have lost their parents or children.
+//! later indexes, and its rows may violate later constraints, or have lost their parents or children. If a
+//! table was rewritten after the backup, they are in an earlier map.
 
 use lc_sql_txn::{LockMode, LockName, Partition, Partitions};
 use lc_sql_types::Result;
@@ -9,10 +10,10 @@ use lc_sql_types::Result;
 use super::{locality, lookup, save};
 use crate::context::Context;
 use crate::schema::{Constraint, ConstraintKind, Oid, REGIONS, Regions, Table};
-use crate::table::{invalidate, validate_constraint};
+use crate::table::{invalidate, redo_rewrites, validate_constraint};
 
 /// Makes the indexes of these partitions invalid, unless that was done for the same losses. Returns the constraints
-/// that are still to be checked.
+/// and the rewritten tables that are still to be checked.
 pub(crate) fn distrust(cx: &mut Context, losses: &[(Partition, u32)]) -> Result<Vec<Oid>> {
     let Some(regions) = cx.schema.regions().cloned() else { return Ok(Vec::new()) };
     let is_new = |loss: &&(Partition, u32)| regions.partitions().contains(loss.0) && !regions.losses.contains(loss);
@@ -31,6 +32,7 @@ pub(crate) fn distrust(cx: &mut Context, losses: &[(Partition, u32)]) -> Result<
         let own = table.constraints.iter().filter(|it| it.validated && it.index().is_none());
         let referring = cx.schema.references_to(oid).map(|(_, constraint, _)| constraint).filter(|it| it.validated);
         regions.unchecked.extend(own.chain(referring).map(|constraint| constraint.oid));
+        regions.unchecked.extend((!table.rewrites.is_empty()).then_some(oid));
         table.indexes.iter_mut().try_for_each(|index| invalidate(cx.txn, index))?;
         save(cx, table)?;
     }
@@ -42,9 +44,24 @@ pub(crate) fn distrust(cx: &mut Context, losses: &[(Partition, u32)]) -> Result<
     save(cx, regions).map(|()| unchecked)
 }
 
-/// Fails if a row violates the constraint.
+/// Brings back the rows that a table's earlier maps have. Fails if one of them cannot be converted.
+fn recover_rows(cx: &mut Context, oid: Oid) -> Result<()> {
+    locality::lock_with_relatives(cx, &[oid])?;
+    let lost = cx.schema.regions().iter().flat_map(|it| &it.losses).map(|loss| loss.0).collect();
+    let Some(mut table) = cx.schema.table(oid).map(|table| Table::clone(table)) else { return Ok(()) };
+    if !redo_rewrites(cx, &mut table, lost)? {
+        return Ok(());
+    }
+    table.indexes.iter_mut().try_for_each(|index| invalidate(cx.txn, index))?;
+    save(cx, table)
+}
+
+/// Fails if a row violates the constraint. A table gets its rows back.
 pub(crate) fn check(cx: &mut Context, oid: Oid) -> Result<()> {
     lookup::refresh(cx)?;
+    if cx.schema.table(oid).is_some() {
+        return recover_rows(cx, oid);
+    }
     let found = lookup::with_locks(cx, LockMode::RowShare, |cx| {
         let found = find(cx, oid);
         let parent = found.as_ref().and_then(|(_, constraint)| match &constraint.kind {
@@ -57,11 +74,17 @@ pub(crate) fn check(cx: &mut Context, oid: Oid) -> Result<()> {
     found.map_or(Ok(()), |(table, constraint)| validate_constraint(cx, &table, &constraint))
 }
 
-/// Records the outcome of [`check`]. Returns the name of a violated constraint, which is `NOT VALID` from now on.
+/// Records the outcome of [`check`]. A violated constraint is `NOT VALID` from now on. Returns what has failed.
 pub(crate) fn finish(cx: &mut Context, oid: Oid, is_violated: bool) -> Result<Option<String>> {
     let mut regions = Regions::clone(&*locality::lock_regions(cx, LockMode::Exclusive)?);
     regions.unchecked.retain(|it| *it != oid);
     save(cx, regions)?;
+    if let Some(table) = cx.schema.table(oid).filter(|_| is_violated) {
+        return Ok(Some(format!(
+            "the backup's rows of {} do not fit its later definition, and are missing",
+            table.name
+        )));
+    }
     let violated = lookup::with_locks(cx, LockMode::ShareUpdateExclusive, |cx| {
         let found = find(cx, oid).filter(|_| is_violated);
         let oids = found.iter().map(|(table, _)| table.oid).collect();
@@ -69,7 +92,7 @@ pub(crate) fn finish(cx: &mut Context, oid: Oid, is_violated: bool) -> Result<Op
     })?;
     let Some((mut table, constraint)) = violated else { return Ok(None) };
     table.constraints.iter_mut().filter(|it| it.oid == oid).for_each(|it| it.validated = false);
-    let name = format!("{} of {}", constraint.name, table.name);
+    let name = format!("rows violate {} of {}, which is now NOT VALID", constraint.name, table.name);
     save(cx, table).map(|()| Some(name))
 }
 

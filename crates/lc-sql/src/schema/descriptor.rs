@@ -74,6 +74,18 @@ pub(crate) struct Table {
     pub locality: Locality,
     /// Each of them has a map for `storage`, and one for each index.
     pub partitions: Partitions,
+    /// The last rewrites of restricted rows, oldest first. A backup from before one has the rows in an earlier map.
+    pub rewrites: Vec<Rewrite>,
+}
+
+/// How a table's rows were copied to a new map.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Rewrite {
+    pub from: StorageId,
+    pub before: Vec<Column>,
+    pub after: Vec<Column>,
+    /// Expressions over the old row.
+    pub changes: Vec<(ColumnId, String)>,
 }
 
 #[derive(Clone, Debug, PartialEq)]

@@ -12,8 +12,8 @@ use lc_sql_types::{
 
 use super::{
     Action, Column, ColumnDefault, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index, IndexKey,
-    KeySource, Locality, Namespace, Object, Region, Regions, Sequence, SourceColumn, SuperRegion, Survival, Table,
-    View, ZoneConfig, invalid,
+    KeySource, Locality, Namespace, Object, Region, Regions, Rewrite, Sequence, SourceColumn, SuperRegion, Survival,
+    Table, View, ZoneConfig, invalid,
 };
 
 const VERSION_MAX: u8 = 2;
@@ -314,7 +314,8 @@ records! {
     Partitions { 0 }
     Header { oid namespace name owner grant_id comment } + { owner_key created_ms }
     Namespace { header temporary }
-    Table { header storage columns last_column indexes constraints options locality partitions }
+    Table { header storage columns last_column indexes constraints options locality partitions } + { rewrites }
+    Rewrite { from before after changes }
     Column { id name ty typmod not_null default missing hidden comment } + { collation }
     Expression { sql columns objects }
     IndexKey { source ty descending nulls_first class } + { collation names_collation order }

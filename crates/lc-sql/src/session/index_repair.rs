@@ -34,15 +34,19 @@ impl Session {
     }
 
     /// Makes the indexes invalid whose restricted partitions have lost all their disks; each has a number for its last
-    /// loss. Returns the constraints for [`Session::check_after_loss`].
-    pub fn note_losses(&mut self, losses: &[(Partition, u32)]) -> Result<Vec<u32>> {
-        self.in_own_transaction(|cx| ddl::lost_disks::distrust(cx, losses))
+    /// loss. Returns the tables, and then the constraints, for [`Session::check_after_loss`].
+    pub fn note_losses(&mut self, losses: &[(Partition, u32)]) -> Result<(Vec<u32>, Vec<u32>)> {
+        self.in_own_transaction(|cx| {
+            let unchecked = ddl::lost_disks::distrust(cx, losses)?;
+            Ok(unchecked.into_iter().partition(|oid| cx.schema.table(*oid).is_some()))
+        })
     }
 
-    /// Checks a constraint again. If a row violates it, marks it as `NOT VALID`, and returns its name.
+    /// Brings back the rows of a rewritten table, or checks a constraint again. If a row prevents that, returns what
+    /// the operator must know.
     pub fn check_after_loss(&mut self, oid: u32) -> Result<Option<String>> {
         let is_violated = match self.in_own_transaction(|cx| ddl::lost_disks::check(cx, oid)) {
-            Err(error) if matches!(&error.state.code()[..2], "22" | "23") => true,
+            Err(error) if matches!(&error.state.code()[..2], "22" | "23" | "42") => true,
             checked => checked.map(|()| false)?,
         };
         self.in_own_transaction(|cx| ddl::lost_disks::finish(cx, oid, is_violated))

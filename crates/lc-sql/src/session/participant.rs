@@ -10,11 +10,15 @@ use crate::table;
 
 impl Session {
     /// Does the work of this node's primaries that no client waits for, until the session is ended.
-    pub fn maintain(mut self, interval: Duration) {
+    pub fn maintain(mut self, interval: Duration, may_delete_maps: impl Fn() -> bool) {
         let process = self.state.process.clone();
         process.activity.lock().is_hidden = true;
         while process.check_interrupt().is_ok() {
-            self.txn.maintain();
+            if may_delete_maps() {
+                self.txn.maintain()
+            } else {
+                self.txn.maintain_locks()
+            }
             self.end_moves(lc_sql_txn::LockWait::NoWait);
             process.park(interval);
             self.begin_request();

@@ -51,6 +51,7 @@ pub(super) fn perform(
         Work::NotNull(columns) => check_not_null(cx, table, partition, columns)?,
         Work::Validate(constraint) => check_constraint(cx, table, partition, constraint)?,
         Work::FindLabel { ty, region } => return find_label(cx, table, partition, *ty, *region),
+        Work::FindRow => return super::rewrites::has_row(cx, table, partition),
     }
     Ok(false)
 }
@@ -236,8 +237,9 @@ fn duplicate(cx: &mut Context, table: &Table, index: &Index, rules: &IndexRules,
 pub(crate) fn rewrite(cx: &mut Context, old: &Table, table: &mut Table, changes: &[(usize, String)]) -> Result<()> {
     table.storage = cx.txn.create_storage()?;
     table.columns.iter_mut().for_each(|column| column.missing = Value::Null);
-    let changes = changes.iter().map(|(at, sql)| (table.columns[*at].id, sql.clone())).collect();
-    everywhere(cx, old, &Work::Rewrite { into: table.clone(), changes })?;
+    let changes = Vec::from_iter(changes.iter().map(|(at, sql)| (table.columns[*at].id, sql.clone())));
+    everywhere(cx, old, &Work::Rewrite { into: table.clone(), changes: changes.clone() })?;
+    super::rewrites::record(cx, old, table, changes)?;
     cx.txn.drop_storage(old.storage)
 }
 
@@ -274,8 +276,9 @@ fn copy_rows(
 }
 
 /// Copies the rows and index entries to new storage as they are.
-pub(super) fn move_to_new_storage(txn: &Transaction, table: &mut Table) -> Result<()> {
-    let partitions = table.partitions;
+pub(super) fn move_to_new_storage(cx: &Context, table: &mut Table) -> Result<()> {
+    let (txn, partitions) = (cx.txn, table.partitions);
+    super::rewrites::record(cx, &table.clone(), table, Vec::new())?;
     partitions.iter().try_for_each(|partition| require_unchanged(txn, table, partition))?;
     // Dropping comes first, so that the writes to the old storage no longer count towards the commit's limit.
     table.storages_mut().try_for_each(|storage| txn.drop_storage(*storage))?;

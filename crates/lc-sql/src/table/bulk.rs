@@ -129,7 +129,7 @@ impl Writer {
     fn move_table(&mut self, cx: &mut Context) -> Result<()> {
         // Its comments and options may have changed before the exclusive lock.
         let mut table = Table::clone(locked_schema(cx)?.table(self.table.oid).unwrap_or(&self.table));
-        move_to_new_storage(cx.txn, &mut table)?;
+        move_to_new_storage(cx, &mut table)?;
         self.table = Arc::new(table.clone());
         self.links = Links::default();
         cx.session.schemas.write(cx.txn, &mut self.schema, table.oid, Some(table.into()))

@@ -33,6 +33,7 @@ pub(super) enum Work {
         ty: Type,
         region: Partition,
     },
+    FindRow,
 }
 
 pub(super) enum Task {
@@ -69,7 +70,7 @@ variants! {
     Task { 1 Rows { table work }, 2 Children { constraint keys }, 3 Restore { database time_ms copies } }
     Work {
         1 BuildIndex(it), 2 CompareKeys(it), 3 Rewrite { into changes }, 4 NotNull(it), 5 Validate(it),
-        6 FindLabel { ty region }
+        6 FindLabel { ty region }, 7 FindRow
     }
 }
 

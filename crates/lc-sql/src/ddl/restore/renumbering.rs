@@ -88,7 +88,7 @@ impl Renumbering {
     }
 
     fn change_parts(&self, cx: &Context, table: &mut Table) -> Result<()> {
-        table.partitions = Partitions::MAIN;
+        (table.partitions, table.rewrites) = (Partitions::MAIN, Vec::new());
         table.storages_mut().try_for_each(|storage| cx.txn.create_storage().map(|new| *storage = new))?;
         for index in &mut table.indexes {
             self.change(&mut index.oid);

@@ -79,8 +79,17 @@ impl Stored {
     /// Distinguishes a container from others that were written at its path: the list position of its write, or empty if it
     /// was written with its parent. All objects that merge patches create at a path have the same one. `None` for a scalar.
     pub fn generation(&self) -> Option<&[u8]> {
-        let generation = if self.body.starts_with(SHARED) { SHARED } else { &self.body };
-        (self.shape != Shape::Scalar).then_some(generation)
+        let shared = self.shared_generation();
+        (self.shape != Shape::Scalar).then_some(if shared.is_empty() { &self.body } else { shared })
+    }
+
+    /// The bytes of a container's body that precede its position.
+    fn shared_generation(&self) -> &[u8] {
+        match self.body[..] {
+            [0, 0, ..] => self.body.get(..SHARED_ELEMENT_BYTES).unwrap_or_default(),
+            [0, ..] => SHARED,
+            _ => &[],
+        }
     }
 
     /// An array's number, written again so that an increment which survives the element's removal keeps its base. It
@@ -106,7 +115,7 @@ impl Stored {
         match (self.shape, self.role) {
             (Shape::Scalar, Role::Enclosing) => time_in(&self.order),
             (Shape::Scalar, _) => sibling.hlc.0,
-            _ => time_in(self.body.strip_prefix(SHARED).unwrap_or(&self.body)),
+            _ => time_in(&self.body[self.shared_generation().len()..]),
         }
     }
 
@@ -119,6 +128,15 @@ impl Stored {
 /// The generation of the objects that merge patches create. In a value it precedes the position, which never starts with 0.
 /// Written from [`lc_core::Level::APPLICATIONS`] on.
 pub const SHARED: &[u8] = &[0];
+
+const SHARED_ELEMENT_BYTES: usize = 10;
+
+/// Takes the place of [`SHARED`] for an array's element. Only patches that replace the same value share it, so that the
+/// rest of a removed object cannot appear in a later one.
+pub fn shared_element_generation(replaced: &Cell) -> Vec<u8> {
+    let created = winner(replaced).map_or(0, |(sibling, stored)| stored.created(sibling));
+    [SHARED, SHARED, &created.to_be_bytes()].concat()
+}
 
 /// The latest of a cell's concurrent values. A container counts from its creation, so a change inside it never
 /// undoes a concurrent replacement.

@@ -7,7 +7,9 @@ use std::rc::Rc;
 use bytes::Bytes;
 use lc_core::limits::{COPY_BYTES_MAX, FIELD_BYTES_MAX};
 use lc_core::{Dot, Hlc, Level};
-use lc_crdt::document::{Role, SHARED, Shape, Stored, is_integer, number_text, visible, winner};
+use lc_crdt::document::{
+    Role, SHARED, Shape, Stored, is_integer, number_text, shared_element_generation, visible, winner,
+};
 use lc_crdt::{Added, Address, Cell, Count, Kind, Merge, Number, Op, Reset};
 
 use super::text::{Json, quoted, too_deep};
@@ -205,10 +207,15 @@ impl<'a> Edit<'a> {
         resets: Vec<Reset>,
     ) -> Result<(), Error> {
         self.enclose(parent)?;
-        // An element is written as a whole, also by a patch.
-        let is_shared = self.shares_objects && value.shape() == Shape::Object && !names::is_element(step);
-        let stored = Stored { role, shape: value.shape(), order, body: self.new_body(value, is_shared) };
-        let prefix = prefix_of(parent);
+        let (prefix, is_shared) = (prefix_of(parent), self.shares_objects && value.shape() == Shape::Object);
+        let body = match is_shared && names::is_element(step) {
+            true => {
+                let replaced = self.document.cell(&names::child(&prefix, step))?;
+                [shared_element_generation(&replaced), self.new_position()].concat().into()
+            }
+            false => self.new_body(value, is_shared),
+        };
+        let stored = Stored { role, shape: value.shape(), order, body };
         let content = names::nested(&prefix, step, stored.generation().unwrap_or_default());
         if parent.is_none() {
             let bytes = value.bytes();

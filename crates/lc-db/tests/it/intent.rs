@@ -146,6 +146,21 @@ proptest! {
     }
 
     #[test]
+    fn patches_that_replace_one_element_commute(index in 0..3, writers in vec(0..3_usize, 2..6), is_patched in any::<bool>()) {
+        let (path, first) = (format!("$.l[{index}]"), r#"JSON.SET k $ {"l":[1,[2],null]}"#);
+        let (patch, reset) = (format!(r#"JSON.MERGE k {path} {{"old":1}}"#), format!("JSON.SET k {path} 7"));
+        let before = if is_patched { &[first, &patch, &reset][..] } else { &[first] };
+        let (mut regions, mut serial) = (regions(before), regions(before));
+        for (number, writer) in writers.into_iter().enumerate() {
+            let line = format!(r#"JSON.MERGE k {path} {{"m{number}":1,"inner":{{"m{number}":[2]}}}}"#);
+            run(&mut regions[writer], &line);
+            run(&mut serial[0], &line);
+        }
+        settle(&mut regions.each_mut());
+        regions.iter_mut().for_each(|region| assert_eq!(document(region), document(&mut serial[0])));
+    }
+
+    #[test]
     fn an_element_survives_whole_or_not_at_all(
         removals in vec(select(&[
             "JSON.DEL k $.l[0]", "JSON.DEL k $.l[-1]", "JSON.ARRPOP k $.l 1", "JSON.ARRTRIM k $.l 1 1",

@@ -58,7 +58,7 @@ pub use restored::{Draft, Restored, Target, discard_draft};
 pub use routing::Locator;
 pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,
-    growth, lasting_map_flaw,
+    execute_relayed, growth, lasting_map_flaw,
 };
 pub use sql::{NOTE_OF_SQL, SqlNode};
 pub use storage::archive;

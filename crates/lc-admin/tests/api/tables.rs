@@ -73,6 +73,48 @@ async fn a_promise_that_cannot_be_kept_is_refused_with_its_code() {
 }
 
 #[tokio::test]
+async fn a_relayed_request_gets_no_certificate_and_no_invitation() {
+    let client = Client::of(Node::operated().await).await;
+    let relay = async |method: &str, route: &str| {
+        let request = lc_node::AdminRequest {
+            method: method.to_owned(),
+            route: route.to_owned(),
+            uri: route.replace("{node}", "1"),
+            user: None,
+            is_read_only: false,
+            erasure_id: None,
+            body: r#"{"region":"eu-west"}"#.into(),
+        };
+        let response = lc_node::execute_relayed(&client.node.real().node, request).await.expect("the API is served");
+        (response.status, String::from_utf8_lossy(&response.body).into_owned())
+    };
+    assert_eq!(relay("GET", "/v1/regions").await.0, 200);
+    for route in ["/v1/nodes/{node}/certificates", "/v1/invitations"] {
+        let (status, text) = relay("POST", route).await;
+        assert!(status >= 400 && text.contains("relay"), "{route}: {status} {text}");
+    }
+}
+
+#[tokio::test]
+async fn a_restored_value_gets_its_expiry_back_unless_the_key_has_one() {
+    let client = Client::of(Node::operated().await).await;
+    let run = async |words: Value| client.json("POST", "/v1/commands", &json!({ "words": words })).await.json();
+    for (at, (change, seconds)) in
+        [(json!(["DEL", "k0"]), 900..=1000), (json!(["EXPIRE", "k1", "50"]), 1..=50)].into_iter().enumerate()
+    {
+        let key = format!("k{at}");
+        run(json!(["SET", key, "first", "EX", "1000"])).await;
+        run(json!(["RESOLVE", key, "-", "second"])).await;
+        run(change).await;
+        let listed = client.get("/v1/conflicts").await.json();
+        let id = listed["conflicts"][at]["id"].as_str().expect("an id");
+        assert_eq!(client.ask("POST", &format!("/v1/conflicts/{id}/restore"), &[], b"").await.status, 200);
+        let left = run(json!(["TTL", key])).await;
+        assert!(seconds.contains(&left["reply"].as_i64().expect("a number")), "{left}");
+    }
+}
+
+#[tokio::test]
 async fn conflicts_are_paged_and_put_back() {
     let client = Client::of(Node::operated().await).await;
     let run = async |words: Value| client.json("POST", "/v1/commands", &json!({ "words": words })).await.json();

@@ -145,11 +145,21 @@ impl LossRecord {
             return Err(lc_db::Error::caller(format!("the value of conflict {} was too large to be stored", self.id)));
         };
         match self.kind {
-            Kind::String => txn.set_string(&self.key, value, Expiry::Keep)?,
+            Kind::String => txn.set_string(&self.key, value, self.expiry(txn)?)?,
             Kind::Json => txn.restore_in_json(&self.key, &self.field, value)?,
             kind => drop(txn.put_element(&self.key, kind, &self.field, value)?),
         }
         Ok(Reply::OK)
+    }
+
+    /// The key's present expiry, or else the one with which the losing value was written.
+    fn expiry(&self, txn: &Txn<'_>) -> Result<Expiry, lc_db::Error> {
+        let has_expiry = txn.view().head(&self.key)?.is_some_and(|head| head.expires_ms().is_some());
+        match self.loser.expires_ms.filter(|_| !has_expiry) {
+            None => Ok(Expiry::Keep),
+            Some(at_ms) if at_ms > txn.view().now_ms() => Ok(Expiry::At(at_ms)),
+            Some(_) => Err(lc_db::Error::caller(format!("the value of conflict {} has expired", self.id))),
+        }
     }
 }
 

@@ -211,6 +211,12 @@ impl Node {
     }
 }
 
+/// Executes a request that another shard's node has relayed. `None` while the HTTP API is starting. If the future is
+/// dropped, the request may still be executed.
+pub async fn execute_relayed(node: &Node, request: AdminRequest) -> Option<AdminResponse> {
+    Some(node.shards.admin_handler.get()?(request).await)
+}
+
 /// The lowest format level of this shard and of those that respond.
 pub(super) fn lowest_level(node: &Node) -> Level {
     let (own, map) = (node.tables().level(), node.shards.map.read());

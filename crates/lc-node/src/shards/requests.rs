@@ -151,9 +151,8 @@ pub(super) async fn respond(node: &Arc<Node>, link: &mut Link, frame: Bytes, is_
             Ok(entry) => replay.run(node, entry).await.map(|it| json!(it)).map_err(|refusal| refusal.text),
             Err(error) => Err(error.to_string()),
         },
-        Request::Admin(request) => match node.shards.admin_handler.get() {
-            Some(handler) => {
-                let mut response = handler(AdminRequest { body, ..request }).await;
+        Request::Admin(request) => match super::admin::execute_relayed(node, AdminRequest { body, ..request }).await {
+            Some(mut response) => {
                 response_body = std::mem::take(&mut response.body);
                 Ok(json!(response))
             }

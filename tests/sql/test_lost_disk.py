@@ -94,7 +94,12 @@ def test_rewrites_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes
         admin.execute(statement)
     order(client := europe.connect(), 1)
     client.execute("INSERT INTO lines VALUES (7, 1), (7, 1)")
+    client.execute(f'CREATE TABLE notes (n text, kind text) LOCALITY REGIONAL BY TABLE IN "{EU}"')
+    client.execute("INSERT INTO notes VALUES ('1', NULL), ('oops', 'a')")
     lost.cli("backup", "--region", EU, "--to", tmp_path / "backup")
+    client.execute("DELETE FROM notes")
+    for change in ("kind SET NOT NULL", "n TYPE int USING n::int", *["n TYPE int USING n + 1"] * 9):
+        client.execute(f"ALTER TABLE notes ALTER {change}")
     for statement in ("DELETE FROM lines", "DELETE FROM totals", "CREATE UNIQUE INDEX once ON lines (n, crdb_region)"):
         client.execute(statement)
     client.execute("CREATE INDEX ON orders (id)")
@@ -106,6 +111,8 @@ def test_rewrites_indexes_and_constraints_follow_the_rows_of_an_old_backup(nodes
     first.cli("region", "reinitialize-node", 2)
     lost.start("--give-up-lost-writes")
 
+    assert europe.connect().execute("TABLE notes").fetchall() == [(10, None)], "the first statement waits for the rows"
+    assert not value(admin, "SELECT attnotnull FROM pg_attribute WHERE attrelid = 'notes'::regclass AND attname = 'kind'")
     not_valid = "SELECT array_agg(conname::text) FROM pg_constraint WHERE NOT convalidated"
     wait_until(lambda: value(admin, not_valid) == ["lines_total_fkey"], "the orphans are found", timeout_s=60)
     wait_until(lambda: "public.once" in str(first.alarms()), "an alarm names the index with duplicates")

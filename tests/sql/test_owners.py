@@ -56,6 +56,7 @@ SCRIPTS = {
         admin: TABLE t
         admin: SET ROLE {bob}
         admin: CREATE ROLE {team}_other
+        admin: ALTER ROLE SESSION_USER SET statement_timeout = '7s'
         admin: SET ROLE NONE
         admin: REVOKE {team} FROM {ann}
         ann: TABLE u

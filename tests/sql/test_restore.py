@@ -253,3 +253,17 @@ def test_a_restored_table_that_is_restricted_later_is_not_restored_everywhere(no
     client.execute(f"RESTORE TABLE pay {before}")
     client.execute(f"ALTER TABLE pay CONFIGURE ZONE USING constraints = '[+region={EU}]'")
     assert failure(client, f"RESTORE TABLE pay {before} INTO wider") == "42501"
+
+
+def test_a_dropped_table_is_refused_only_if_it_was_itself_moved_into_a_restriction(nodes, tmp_path):
+    us = archiving(nodes.init(US), tmp_path, US).start()
+    wait_agreeing(us, eu := archiving(nodes.join(us, EU), tmp_path, EU).start())
+    eu.wait_archived()
+    eu.sql.connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{EU}" REGIONS "{US}"')
+    for table in ("pay", "plain"):
+        (client := connect(eu)).execute(f"CREATE TABLE {table} AS SELECT 1 AS id")
+    before = as_of(moment())
+    client.execute(f"ALTER TABLE pay CONFIGURE ZONE USING constraints = '[+region={EU}]'")
+    client.execute("DROP TABLE pay, plain")
+    client.execute(f"RESTORE TABLE plain {before}")
+    assert (value(client, "TABLE plain"), failure(client, f"RESTORE TABLE pay {before}")) == (1, "42501")

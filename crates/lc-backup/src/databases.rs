@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use lc_catalogue::{DatabaseState, Setup, limits};
+use lc_catalogue::{Created, DatabaseState, Setup, limits};
 use lc_policy::{Placement, Policy, Shard, SqlKey, sql_partition_table, sql_table};
 
 use crate::{Definitions, Error, Latest, TableList};
@@ -50,12 +50,13 @@ pub(crate) fn latest_setup(restored: &Setup, latest: &Setup) -> Setup {
 /// Refuses to lift a restriction that the `declared` tables cannot keep: to take a table back out of a restricted
 /// partition, or to widen a partition of a dropped database.
 pub(crate) fn check_restrictions(
-    (restored, time_ms): (&Setup, Option<u64>),
+    restored: &Setup,
     declared: &TableList,
     latest: &Latest,
-    only: &[String],
+    &crate::Wanted { time_ms, only, sql_table_created_ms, .. }: &crate::Wanted<'_>,
 ) -> Result<(), Error> {
-    let time_ms = time_ms.map_or(u64::MAX, |ms| ms.saturating_add(CLOCKS_APART_MS));
+    let all = Created::By(time_ms.map_or(u64::MAX, |ms| ms.saturating_add(CLOCKS_APART_MS)));
+    let tables = sql_table_created_ms.map_or(all, Created::At);
     let known = &latest.setup.databases;
     let remembered =
         BTreeSet::from_iter(known.values().filter(|it| !it.relocations.last_placements.is_empty()).map(|it| it.oid))
@@ -79,7 +80,7 @@ pub(crate) fn check_restrictions(
                 _ => relocations.last_placements.get(&number).cloned(),
             };
             let Some(placement) = placement.filter(|it| *it != Placement::Everywhere) else { continue };
-            if relocations.has_moved(number, &then.relocations, time_ms, latest.is_after_records) {
+            if relocations.has_moved(number, &then.relocations, tables, latest.is_after_records) {
                 return refuse(format!("a table of database {name} was moved into a restricted placement later"));
             }
             let policy = declared.named(&table).map(|it| &it.policy);

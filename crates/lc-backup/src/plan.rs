@@ -47,6 +47,8 @@ pub struct Wanted<'a> {
     pub time_ms: Option<u64>,
     /// The tables whose records are restored; all if this is empty.
     pub only: &'a [String],
+    /// When the only SQL table that is restored was created, Unix ms.
+    pub sql_table_created_ms: Option<u64>,
     /// The tables without which the node may start.
     pub may_leave_out: &'a [String],
     /// Whether later restrictions are lifted.
@@ -89,7 +91,7 @@ pub fn declare(found: Found<'_>, wanted: &Wanted<'_>, latest: &Latest) -> Result
     if !wanted.rolls_back_restrictions {
         let later = latest.tables.with_databases(|name| setup.databases.contains_key(name));
         (tables, restricted) = tables.keep_restrictions(&later);
-        databases::check_restrictions((&setup, wanted.time_ms), &tables, latest, wanted.only)?;
+        databases::check_restrictions(&setup, &tables, latest, wanted)?;
     }
     if !wanted.rolls_back_services {
         setup = databases::latest_setup(&setup, &latest.setup);

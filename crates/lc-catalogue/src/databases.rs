@@ -51,10 +51,22 @@ pub struct DatedMove {
     pub created_ms: u64,
     /// As in [`Relocations::moved_ms`]. `None` while the move is open.
     pub moved_ms: Option<u64>,
+    /// Whether all of the tables were created at exactly that time.
+    #[serde(default)]
+    pub is_exact: bool,
+}
+
+/// Tables by the time of their creation, Unix ms.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Created {
+    /// All that existed at this time.
+    By(u64),
+    /// Those with exactly this time.
+    At(u64),
 }
 
 /// The oldest moves beyond this number count as one.
-const DATED_MOVES_MAX: usize = 8;
+const DATED_MOVES_MAX: usize = 16;
 
 impl Relocations {
     fn is_empty(&self) -> bool {
@@ -69,7 +81,7 @@ impl Relocations {
         }
     }
 
-    /// `created_ms`: when the oldest of the tables was created, if that is known.
+    /// `created_ms`: when the tables were created, if that is known.
     pub(crate) fn begin(&mut self, number: u8, created_ms: Option<u64>) {
         let was_open = !self.open.insert(number);
         let Some(created_ms) = created_ms else {
@@ -77,22 +89,26 @@ impl Relocations {
             return;
         };
         let earlier = if was_open { Some(None) } else { self.moved_ms.get(&number).copied().map(Some) };
-        let undated = earlier.map(|moved_ms| DatedMove { created_ms: 0, moved_ms });
+        let undated = earlier.map(|moved_ms| DatedMove { created_ms: 0, moved_ms, is_exact: false });
         let moves = self.dated.entry(number).or_insert_with(|| Vec::from_iter(undated));
-        // Whatever an earlier move of a newer table forbids, this one forbids too.
-        moves.retain(|it| it.created_ms < created_ms);
-        moves.push(DatedMove { created_ms, moved_ms: None });
+        moves.retain(|it| !it.is_exact || it.created_ms != created_ms);
+        moves.push(DatedMove { created_ms, moved_ms: None, is_exact: true });
         if moves.len() > DATED_MOVES_MAX {
-            moves[0].created_ms = moves.remove(0).created_ms;
+            let created_ms = moves.remove(0).created_ms.min(moves[0].created_ms);
+            moves[0] = DatedMove { created_ms, is_exact: false, ..moves[0] };
         }
     }
 
-    /// Whether a table that may have existed at `time_ms` has been moved into a partition since the `earlier` state.
-    pub fn has_moved(&self, number: u8, earlier: &Relocations, time_ms: u64, counts_open: bool) -> bool {
+    /// Whether one of these tables may have been moved into a partition since the `earlier` state.
+    pub fn has_moved(&self, number: u8, earlier: &Relocations, tables: Created, counts_open: bool) -> bool {
+        let includes = |it: &DatedMove| match tables {
+            Created::At(ms) if it.is_exact => it.created_ms == ms,
+            Created::At(ms) | Created::By(ms) => it.created_ms <= ms,
+        };
         let is_later = |moved_ms: Option<&u64>| earlier.moved_ms.get(&number) < moved_ms;
         let counts = |it: &DatedMove| it.moved_ms.as_ref().map_or(counts_open, |ms| is_later(Some(ms)));
         match self.dated.get(&number) {
-            Some(moves) => moves.iter().any(|it| it.created_ms <= time_ms && counts(it)),
+            Some(moves) => moves.iter().any(|it| includes(it) && counts(it)),
             None => is_later(self.moved_ms.get(&number)) || counts_open && self.open.contains(&number),
         }
     }
@@ -137,7 +153,7 @@ pub enum DatabaseChange {
     PartitionDeleted(u8),
     /// A transaction is about to commit the move of a table into these partitions.
     MoveBegins(Vec<u8>),
-    /// The same, with the time at which the oldest of its tables was created. It needs level 15.
+    /// The same, for the tables that were created at one time. It needs level 15.
     DatedMoveBegins(Vec<u8>, u64),
     /// This many of those transactions have ended. No effect if [more](Relocations::begun) have begun.
     MovesEnded(u64),
@@ -166,6 +182,7 @@ impl DatabaseChange {
 
 #[cfg(test)]
 mod tests {
+    use super::Created::{At, By};
     use super::{DATED_MOVES_MAX, Relocations};
 
     fn moved(mut relocations: Relocations, created_ms: Option<u64>, at_ms: u64) -> Relocations {
@@ -179,11 +196,18 @@ mod tests {
         let none = Relocations::default();
         let undated = moved(none.clone(), None, 20);
         let dated = moved(undated.clone(), Some(40), 50);
-        assert!(dated.has_moved(2, &none, 10, true), "the first table may be of any age");
-        assert!(!dated.has_moved(2, &undated, 30, true) && dated.has_moved(2, &undated, 45, true));
-        assert!(!dated.has_moved(2, &dated, 60, true));
-        assert!(moved(dated.clone(), None, 70).has_moved(2, &undated, 30, true));
-        assert!(moved(dated, Some(25), 70).has_moved(2, &undated, 30, true));
+        assert!(dated.has_moved(2, &none, By(10), true), "the first table may be of any age");
+        assert!(!dated.has_moved(2, &undated, By(30), true) && dated.has_moved(2, &undated, By(45), true));
+        assert!(!dated.has_moved(2, &dated, By(60), true));
+        assert!(moved(dated.clone(), None, 70).has_moved(2, &undated, By(30), true));
+        assert!(moved(dated, Some(25), 70).has_moved(2, &undated, By(30), true));
+    }
+
+    #[test]
+    fn the_move_of_one_table_does_not_count_for_another() {
+        let none = Relocations::default();
+        let both = moved(moved(none.clone(), Some(40), 50), Some(10), 60);
+        assert_eq!([10, 20, 40].map(|ms| both.has_moved(2, &none, At(ms), true)), [true, false, true]);
     }
 
     #[test]
@@ -191,6 +215,7 @@ mod tests {
         let all = (1..=20).fold(Relocations::default(), |all, n| moved(all, Some(n * 100), n * 100 + 50));
         assert_eq!(all.dated[&2].len(), DATED_MOVES_MAX);
         let none = Relocations::default();
-        assert!(all.has_moved(2, &none, 120, true) && !all.has_moved(2, &none, 90, true));
+        assert!(all.has_moved(2, &none, By(120), true) && !all.has_moved(2, &none, By(90), true));
+        assert!((1..=20).all(|n| all.has_moved(2, &none, At(n * 100), true)));
     }
 }

@@ -42,7 +42,7 @@ pub use catalogue::parts::{BackupParts, SharedParts};
 pub use catalogue::restores::{Restore, RestoredTable};
 pub use catalogue::{Catalogue, Cluster};
 pub use command::{Alteration, Change, Command, FencedAt, NodeClaim, Promotion};
-pub use databases::{Database, DatabaseChange, DatabaseState, Relocations};
+pub use databases::{Created, Database, DatabaseChange, DatabaseState, Relocations};
 pub use erasures::{Erasure, ErasureChange, ErasureStage, RequiredErasures};
 pub use format::{decode_answer, decode_command, encode_answer, encode_command};
 pub use invitation::{Invitation, Used};

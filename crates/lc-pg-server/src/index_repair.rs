@@ -20,7 +20,7 @@ use crate::threads::{self, Origin};
 /// Between two searches of a database that has no unusable index.
 const IDLE_INTERVAL: Duration = Duration::from_secs(60);
 const BUSY_INTERVAL: Duration = Duration::from_secs(5);
-/// A partition that serves again may give wrong results until its indexes are invalid.
+/// The clients of a partition that has lost its disks wait for the search.
 const LOSS_INTERVAL: Duration = Duration::from_millis(200);
 /// A rebuild blocks writers, so one that has failed on the rows is seldom repeated.
 const FAILURE_INTERVAL: Duration = Duration::from_secs(600);
@@ -100,8 +100,8 @@ pub(crate) fn has_recovered_rows(server: &SqlServer, database: &str, oid: u32) -
 }
 
 /// The restricted partitions all of whose nodes have been reinitialized, each with the sum of their incarnations.
-fn losses(catalogue: &Catalogue, database: &str) -> Vec<(Partition, u32)> {
-    if catalogue.nodes().all(|node| node.incarnation == 0) {
+pub(crate) fn losses(catalogue: &Catalogue, database: &str) -> Vec<(Partition, u32)> {
+    if catalogue.level() < Level::APPLICATIONS || catalogue.nodes().all(|node| node.incarnation == 0) {
         return Vec::new();
     }
     let loss = |number: u8| {
@@ -131,7 +131,7 @@ fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mu
     let losses = progress.lock().losses.clone();
     let (tables, constraints) = session.note_losses(&losses)?;
     let check = |session: &mut lc_sql::Session, oid: &u32| -> Result<()> {
-        if let Some(fault) = session.check_after_loss(*oid)? {
+        for fault in session.check_after_loss(*oid)? {
             tracing::error!(database = identity.database, "after a loss of writes, {fault}");
         }
         Ok(())

@@ -48,6 +48,13 @@ impl Cluster for PartitionTables {
         catalogue.partitions_of_database(database).filter_map(restricted).collect()
     }
 
+    fn losses(&self) -> Vec<(Partition, u32)> {
+        let (restrictions, own) = (self.restrictions(), self.server.region());
+        let mut losses = crate::index_repair::losses(&self.server.node.catalogue(), &self.identity.database);
+        losses.retain(|loss| restrictions.get(&loss.0).is_some_and(|regions| regions.iter().any(|it| it == own)));
+        losses
+    }
+
     fn has_separate_primary(&self, partition: Partition, other: Partition) -> bool {
         let primary = |it: Partition| self.server.node.primary_of(&self.identity.database, it.0);
         // A primary that is changing is known in a moment.

@@ -131,13 +131,15 @@ pub(crate) fn past(server: &SqlServer, name: &str, time_ms: u64, check: &dyn Fn(
         tables.iter().filter_map(|table| Some((sql_partition(&table.name).filter(|it| it.0 == name)?.1, table)));
     let stored: Partitions =
         partitions.filter(|(_, table)| archived.source.has(table)).map(|it| Partition(it.0)).collect();
-    let only = [sql_table(name)];
-    let wanted = Wanted { time_ms: Some(time_ms), only: &only, ..Wanted::default() };
-    let later_restriction = lc_backup::declare(archived.definitions.found(), &wanted, &archived.latest).err();
+    let (only, definitions, latest) = ([sql_table(name)], archived.definitions.clone(), archived.latest.clone());
+    let later_restriction = move |sql_table_created_ms| {
+        let wanted = Wanted { time_ms: Some(time_ms), only: &only, sql_table_created_ms, ..Wanted::default() };
+        lc_backup::declare(definitions.found(), &wanted, &latest).err().map(|why| why.to_string())
+    };
     Ok(Past {
         stored,
         restrictions: restrictions(&archived, &database),
-        later_restriction: later_restriction.map(|why| why.to_string()),
+        later_restriction: Box::new(later_restriction),
         is_complete: archived.is_complete,
         maps: Box::new(OwnedMaps(archived, name.to_owned())),
         database,

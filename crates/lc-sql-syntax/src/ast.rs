@@ -10,7 +10,7 @@ mod query;
 mod regions;
 mod statement;
 
-pub use access::{Access, Grant, GrantTarget, Grantee, Privilege};
+pub use access::{Access, Grant, GrantTarget, Grantee, Privilege, RoleName};
 pub use ddl::{
     AlterAction, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs,
     CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, OnCommit,

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 pub(crate) use lc_acl::Privileges;
 use lc_acl::{Directory, Edit, Securable};
-use lc_sql_syntax::ast::LockMode;
+use lc_sql_syntax::ast::{LockMode, RoleName};
 use lc_sql_syntax::quote_ident;
 use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Result, error};
@@ -189,6 +189,14 @@ impl State {
     /// `current_user`.
     pub fn role(&self) -> &str {
         self.settings.role.as_deref().unwrap_or(&self.user)
+    }
+
+    pub fn role_named(&self, name: &RoleName) -> String {
+        match name {
+            RoleName::CurrentUser => self.role().to_owned(),
+            RoleName::SessionUser => self.user.clone(),
+            RoleName::Named(name) => name.clone(),
+        }
     }
 
     /// Whether the session has every privilege in its database.

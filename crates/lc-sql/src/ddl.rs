@@ -47,11 +47,17 @@ use crate::access::{self, Use};
 use crate::context::Context;
 use crate::schema::Object;
 
+/// `None` is the current user.
+fn named_owner(cx: &Context, name: &lc_sql_syntax::ast::RoleName) -> Option<String> {
+    (*name != lc_sql_syntax::ast::RoleName::CurrentUser).then(|| cx.session.role_named(name))
+}
+
 /// Executes a statement, and returns its command tag.
 pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
     lookup::refresh(cx)?;
     let (verb, kind, outcome) = match ddl {
         Ddl::CreateSchema { name, if_not_exists, owner } => {
+            let owner = named_owner(cx, owner);
             ("CREATE", ObjectKind::Schema, namespace::create(cx, name, *if_not_exists, owner.as_deref()))
         }
         Ddl::CreateTable(create) => ("CREATE", ObjectKind::Table, create_table::create(cx, create)),

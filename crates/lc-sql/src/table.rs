@@ -43,7 +43,7 @@ pub(crate) use key::index_range;
 pub(crate) use partitions::{nearest, require_readable, require_unrestricted};
 pub(crate) use reader::{Reader, fetch, likely_partition};
 pub(crate) use restored::{RowCopy, copy_partition};
-pub(crate) use rewrites::redo_rewrites;
+pub(crate) use rewrites::{has_null, redo_rewrites};
 pub(crate) use row_lock::{RowLock, lock_row, update_mode};
 pub(crate) use rules::{Rules, RulesCache, bind_default, rules};
 pub(crate) use stale::{invalidate, must_invalidate};

@@ -14,14 +14,13 @@ pub enum Access {
         if_not_exists: bool,
         options: Vec<NamedOption>,
     },
-    /// `None` is `CURRENT_USER`.
     AlterRole {
-        name: Option<String>,
+        name: RoleName,
         options: Vec<NamedOption>,
     },
     /// Without `set`, it is `RESET ALL`.
     AlterRoleSet {
-        name: Option<String>,
+        name: RoleName,
         database: Option<String>,
         set: Option<super::Set>,
     },
@@ -86,6 +85,12 @@ pub enum GrantTarget {
 #[derive(Clone, Debug, PartialEq)]
 pub enum Grantee {
     Public,
+    Role(RoleName),
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum RoleName {
     CurrentUser,
-    Role(String),
+    SessionUser,
+    Named(String),
 }

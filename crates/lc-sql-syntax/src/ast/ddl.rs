@@ -7,7 +7,7 @@ pub enum Ddl {
     CreateSchema {
         name: String,
         if_not_exists: bool,
-        owner: Option<String>,
+        owner: super::RoleName,
     },
     CreateTable(CreateTable),
     CreateTableAs(CreateTableAs),
@@ -261,8 +261,7 @@ pub enum AlterAction {
     SetSchema(String),
     SetLocality(Locality),
     ConfigureZone(ZoneConfig),
-    /// `None` is `CURRENT_USER`.
-    Owner(Option<String>),
+    Owner(super::RoleName),
     SetOptions(Vec<NamedOption>),
     ResetOptions(Vec<NamedOption>),
     AddColumn {

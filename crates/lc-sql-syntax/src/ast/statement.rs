@@ -44,10 +44,9 @@ pub enum Statement {
         name: String,
         set: Option<Set>,
     },
-    /// `None` is `CURRENT_USER`.
     AlterDatabaseOwner {
         name: String,
-        owner: Option<String>,
+        owner: super::RoleName,
     },
     Transaction(Transaction),
     Set(Set),

@@ -3,7 +3,7 @@
 use lc_sql_types::Result;
 
 use super::Parser;
-use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, Privilege, Set};
+use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, Privilege, RoleName, Set};
 use crate::{syntax_error, unsupported};
 
 /// Each also has a form that begins with `no`.
@@ -168,9 +168,8 @@ impl Parser<'_> {
     fn grantee(&mut self) -> Result<Grantee> {
         self.eat("group");
         Ok(match self.role()? {
-            Some(name) if name == "public" => Grantee::Public,
-            Some(name) => Grantee::Role(name),
-            None => Grantee::CurrentUser,
+            RoleName::Named(name) if name == "public" => Grantee::Public,
+            name => Grantee::Role(name),
         })
     }
 }

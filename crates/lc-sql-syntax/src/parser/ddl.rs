@@ -6,7 +6,8 @@ use lc_sql_types::{Error, Result, SqlState};
 
 use super::{Parser, name_from};
 use crate::ast::{
-    CreateIndex, CreateView, Ddl, Expr, ExprKind, IndexElement, Name, NamedOption, ObjectKind, Pos, SequenceOption,
+    CreateIndex, CreateView, Ddl, Expr, ExprKind, IndexElement, Name, NamedOption, ObjectKind, Pos, RoleName,
+    SequenceOption,
 };
 use crate::{syntax_error, unsupported};
 
@@ -75,15 +76,21 @@ impl Parser<'_> {
     fn create_schema(&mut self) -> Result<Ddl> {
         let if_not_exists = self.eat("if not exists");
         let name = (!self.sees("authorization")).then(|| self.identifier()).transpose()?;
-        let owner = self.after("authorization", Self::role)?.flatten();
+        let owner = self.after("authorization", Self::role)?.unwrap_or(RoleName::CurrentUser);
         self.refuse("CREATE SCHEMA ...", &["create", "grant"])?;
-        let name = name.or_else(|| owner.clone()).ok_or_else(|| unsupported("CREATE SCHEMA without a name", Pos(0)))?;
+        let name = match (name, &owner) {
+            (Some(name), _) => name,
+            (None, RoleName::Named(owner)) => owner.clone(),
+            _ => return Err(unsupported("CREATE SCHEMA without a name", Pos(0))),
+        };
         Ok(Ddl::CreateSchema { name, if_not_exists, owner })
     }
 
-    /// `None` is the current user.
-    pub(super) fn role(&mut self) -> Result<Option<String>> {
-        (!self.eat_any(&["current_user", "current_role", "session_user"])).then(|| self.identifier()).transpose()
+    pub(super) fn role(&mut self) -> Result<RoleName> {
+        if self.eat_any(&["current_user", "current_role"]) {
+            return Ok(RoleName::CurrentUser);
+        }
+        if self.eat("session_user") { Ok(RoleName::SessionUser) } else { self.identifier().map(RoleName::Named) }
     }
 
     fn create_index(&mut self) -> Result<CreateIndex> {

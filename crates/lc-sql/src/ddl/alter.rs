@@ -130,7 +130,7 @@ fn apply(cx: &mut Context, oid: Oid, action: &AlterAction) -> Result<()> {
             bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on an index")
         }
         (AlterAction::SetSchema(target), object) => rename::set_schema(cx, &object, target),
-        (AlterAction::Owner(owner), _) => set_owner(cx, oid, owner.as_deref()),
+        (AlterAction::Owner(owner), _) => set_owner(cx, oid, super::named_owner(cx, owner).as_deref()),
         (AlterAction::RenameColumn { from, to }, object) => rename::rename_column(cx, object, from, to),
         (AlterAction::Sequence(options), Object::Sequence(_)) => sequence::alter(cx, oid, options),
         (AlterAction::AddLabel { label, if_not_exists, neighbor, before }, Object::Enum(old)) => {

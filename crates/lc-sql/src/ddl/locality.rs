@@ -117,7 +117,7 @@ pub(super) fn relocate(cx: &mut Context, old: &Table, locality: Locality, change
     save(cx, table.clone())?;
     placement::check_definitions(&cx.schema)?;
     cx.session.moved_into |= table.partitions - Partition::MAIN - Partition::GLOBAL;
-    cx.session.oldest_moved_ms = cx.session.oldest_moved_ms.into_iter().chain([table.created_ms]).min();
+    cx.session.moved_tables.insert(table.created_ms);
     rewrite(cx, old, &mut table, changes)?;
     (0..table.indexes.len()).try_for_each(|at| rebuild_index(cx, &mut table, at))?;
     save(cx, table)?;

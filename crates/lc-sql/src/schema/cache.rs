@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_txn::{Direction, KeyRange, Scan, SchemaVersion, Snapshot, StorageId, StoredMaps, Transaction};
+use lc_sql_txn::{Direction, KeyRange, Partition, Scan, SchemaVersion, Snapshot, StorageId, StoredMaps, Transaction};
 use lc_sql_types::Result;
 use parking_lot::Mutex;
 
@@ -29,11 +29,13 @@ pub(crate) struct SchemaReader {
     checked: Option<(u64, SchemaVersion)>,
     /// With the version of the catalogue that has them.
     restrictions: (u64, Restrictions),
+    /// [`Cluster::losses`] at that version.
+    losses: Vec<(Partition, u32)>,
 }
 
 impl SchemaReader {
     pub fn new(shared: Arc<SchemaCache>) -> Self {
-        Self { shared, last: Loaded::default(), checked: None, restrictions: Default::default() }
+        Self { shared, last: Loaded::default(), checked: None, restrictions: Default::default(), losses: Vec::new() }
     }
 
     /// The schema that the session has read or written last.
@@ -80,7 +82,16 @@ impl SchemaReader {
             return self.last.schema.clone();
         }
         self.restrictions = (version, cluster.map(Cluster::restrictions).unwrap_or_default());
+        self.losses = cluster.map(Cluster::losses).unwrap_or_default();
         self.restricted()
+    }
+
+    /// Whether the rows on this node come from a backup, and do not fit the last schema yet.
+    pub fn is_recovering(&self) -> bool {
+        let schema = &self.last.schema;
+        let Some(regions) = schema.regions().filter(|_| !self.losses.is_empty()) else { return false };
+        self.losses.iter().any(|loss| !regions.losses.contains(loss))
+            || regions.unchecked.iter().any(|oid| schema.table(*oid).is_some())
     }
 
     fn restricted(&mut self) -> Arc<Schema> {

@@ -75,7 +75,7 @@ pub(crate) struct Table {
     /// Each of them has a map for `storage`, and one for each index.
     pub partitions: Partitions,
     /// The last rewrites of restricted rows, oldest first. A backup from before one has the rows in an earlier map.
-    pub rewrites: Vec<Rewrite>,
+    pub rewrites: Vec<std::sync::Arc<Rewrite>>,
 }
 
 /// How a table's rows were copied to a new map.

@@ -133,7 +133,9 @@ impl Session {
         }
         if let Some(cluster) = self.state.host.cluster().filter(|_| !self.state.moved_into.is_empty()) {
             self.txn.lock(MOVES_LOCK, LockMode::RowExclusive, LockWait::Wait)?;
-            cluster.begin_move(self.state.moved_into, self.state.oldest_moved_ms.filter(|ms| *ms > 0))?;
+            for &created_ms in &self.state.moved_tables {
+                cluster.begin_move(self.state.moved_into, Some(created_ms).filter(|ms| *ms > 0))?;
+            }
         }
         self.state.apply_user_edits()
     }
@@ -164,7 +166,7 @@ impl Session {
         state.settings.end_transaction(is_committed);
         state.dropped_at_commit.clear();
         state.truncate_user_edits(0);
-        (state.moved_into, state.oldest_moved_ms) = Default::default();
+        (state.moved_into, state.moved_tables) = Default::default();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
         (self.copy, self.block) = (None, Block::default());
         for (name, value) in MODES.into_iter().zip(chained.into_iter().flatten()) {

@@ -20,6 +20,10 @@ pub trait Cluster {
     fn restrictions(&self) -> Restrictions {
         Restrictions::new()
     }
+    /// This node's restricted partitions that have ever lost all their disks, each with a number for its last loss.
+    fn losses(&self) -> Vec<(Partition, u32)> {
+        Vec::new()
+    }
     /// Whether a partition's primary is reachable, and is not also that of `other`.
     fn has_separate_primary(&self, _partition: Partition, _other: Partition) -> bool {
         true

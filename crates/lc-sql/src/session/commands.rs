@@ -25,7 +25,7 @@ impl Session {
             Statement::RestoreDatabase { name, time, into } => self.restore_database(name, time, into)?,
             Statement::DropDatabase { name, if_exists, force } => self.drop_database(name, *if_exists, *force)?,
             Statement::AlterDatabaseSet { name, set } => self.alter_database(name, set.as_ref())?,
-            Statement::AlterDatabaseOwner { name, owner } => self.give_database(name, owner.as_deref())?,
+            Statement::AlterDatabaseOwner { name, owner } => self.give_database(name, &self.state.role_named(owner))?,
             Statement::SetConstraints { names, deferred } => {
                 self.warn_outside_block("SET CONSTRAINTS");
                 table::set_constraints(&mut self.context()?, names, *deferred)?;

@@ -120,8 +120,8 @@ impl Session {
         self.state.host.change_database(name, DatabaseChange::Settings(values)).map(|()| tag)
     }
 
-    pub(super) fn give_database(&mut self, name: &str, owner: Option<&str>) -> Result<&'static str> {
-        let (tag, owner) = (self.admit_change("ALTER DATABASE")?, owner.unwrap_or(self.state.role()));
+    pub(super) fn give_database(&mut self, name: &str, owner: &str) -> Result<&'static str> {
+        let tag = self.admit_change("ALTER DATABASE")?;
         if self.find_database(name)?.owner != owner {
             self.txn.require_format(Format::Level15, "ALTER DATABASE ... OWNER TO")?;
             self.state.host.change_database(name, DatabaseChange::Owner(owner.to_owned()))?;

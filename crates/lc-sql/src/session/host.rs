@@ -109,8 +109,9 @@ pub struct Past {
     pub stored: Partitions,
     /// The regions that were allowed to store a partition then, and still are.
     pub restrictions: Restrictions,
-    /// Why a table may have been restricted in a way that `restrictions` does not show.
-    pub later_restriction: Option<String>,
+    /// Why a table may have been restricted in a way that `restrictions` does not show. The argument is the time of
+    /// its creation; `None` stands for any table.
+    pub later_restriction: Box<dyn Fn(Option<u64>) -> Option<String>>,
     /// Whether the archive is known to have the writes of all nodes.
     pub is_complete: bool,
 }

@@ -42,14 +42,14 @@ impl Session {
         })
     }
 
-    /// Brings back the rows of a rewritten table, or checks a constraint again. If a row prevents that, returns what
-    /// the operator must know.
-    pub fn check_after_loss(&mut self, oid: u32) -> Result<Option<String>> {
-        let is_violated = match self.in_own_transaction(|cx| ddl::lost_disks::check(cx, oid)) {
-            Err(error) if matches!(&error.state.code()[..2], "22" | "23" | "42") => true,
-            checked => checked.map(|()| false)?,
+    /// Brings back the rows of a rewritten table, or checks a constraint again. Returns what the operator must know.
+    pub fn check_after_loss(&mut self, oid: u32) -> Result<Vec<String>> {
+        let (mut faults, is_violated) = match self.in_own_transaction(|cx| ddl::lost_disks::check(cx, oid)) {
+            Err(error) if matches!(&error.state.code()[..2], "22" | "23" | "42") => (Vec::new(), true),
+            checked => (checked?, false),
         };
-        self.in_own_transaction(|cx| ddl::lost_disks::finish(cx, oid, is_violated))
+        faults.extend(self.in_own_transaction(|cx| ddl::lost_disks::finish(cx, oid, is_violated))?);
+        Ok(faults)
     }
 
     fn in_own_transaction<T>(&mut self, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {

@@ -1,13 +1,17 @@
 //! The schema and the snapshot with which a statement begins.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, Snapshot, Transaction};
-use lc_sql_types::Result;
+use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, Snapshot, Transaction, Waiter as _};
+use lc_sql_types::{Result, error};
 
 use super::{Role, Session, State};
 use crate::context::Context;
 use crate::schema::Schema;
+
+const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
+const RECOVERY_CHECKS_MAX: u32 = 600;
 
 /// The rows and the schema that a statement sees.
 #[derive(Clone)]
@@ -69,7 +73,7 @@ impl Session {
     pub(super) fn regional_scope(&mut self) -> Result<Option<Scope>> {
         let mut scope = None;
         if self.txn.partitions()?.contains(Partition::GLOBAL) {
-            let local = self.scope_of(self.txn.snapshot_in(Partitions::default(), Freshness::Local)?)?;
+            let local = self.local_scope()?;
             self.residency.follow(&local.schema, &self.state);
             scope = Some(local).filter(|it| it.schema.regions().is_some());
         }
@@ -78,6 +82,23 @@ impl Session {
             self.move_to(Partition::MAIN)?;
         }
         Ok(scope)
+    }
+
+    /// After a loss of disks, a client's transaction waits until the rows fit the schema.
+    fn local_scope(&mut self) -> Result<Scope> {
+        for _ in 0..RECOVERY_CHECKS_MAX {
+            let scope = self.scope_of(self.txn.snapshot_in(Partitions::default(), Freshness::Local)?)?;
+            if !self.state.schemas.is_recovering()
+                || self.state.has_queried
+                || self.state.process.activity.lock().is_hidden
+            {
+                return Ok(scope);
+            }
+            self.state.check_interrupts()?;
+            self.state.process.park(RECOVERY_CHECK_INTERVAL);
+        }
+        Err(error!(CANNOT_CONNECT_NOW, "this node's restricted rows are still being recovered from a backup")
+            .with_hint("Retry later. The recovery needs the primaries of all partitions."))
     }
 
     /// Binds the names of a new statement. A node without its read lease may lack the last DDL, so it catches up and

@@ -45,8 +45,8 @@ pub(crate) struct State {
     pub attempt: Attempt,
     /// The partitions into which the transaction has moved tables, if they can be restricted.
     pub moved_into: Partitions,
-    /// The least `created_ms` of those tables.
-    pub oldest_moved_ms: Option<u64>,
+    /// The `created_ms` of those tables.
+    pub moved_tables: std::collections::BTreeSet<u64>,
     pub meter: Meter,
     pub sequences: SequenceValues,
     pub(super) user_edits: super::users::PendingEdits,
@@ -110,7 +110,7 @@ impl State {
             deferred: Deferred::default(),
             attempt: Attempt::default(),
             moved_into: Partitions::NONE,
-            oldest_moved_ms: None,
+            moved_tables: Default::default(),
             meter: Meter::default(),
             sequences: SequenceValues::default(),
             user_edits: Default::default(),

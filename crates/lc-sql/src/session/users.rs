@@ -38,10 +38,10 @@ impl Session {
         self.state.check_read_write(tag)?;
         let is_for_owners = match statement {
             Statement::Grant(_) | Statement::Revoke(_) | Statement::DefaultPrivileges { .. } => true,
-            Statement::AlterRoleSet { name, .. } => name.as_deref().is_none_or(|name| name == self.state.role()),
+            Statement::AlterRoleSet { name, .. } => self.state.role_named(name) == self.state.role(),
             // Many clients may share the default user.
             Statement::AlterRole { name, options } => {
-                name.as_deref().is_none_or(|name| name == self.state.role())
+                self.state.role_named(name) == self.state.role()
                     && self.state.role() != DEFAULT_USER
                     && options.iter().all(|option| option.name == "password")
             }
@@ -65,11 +65,11 @@ impl Session {
                 change_users(state, vec![create(&directory, name, *is_user, options)?], is_deferred)?;
             }
             Statement::AlterRole { name, options } => {
-                let name = name.as_deref().unwrap_or(state.role()).to_owned();
+                let name = state.role_named(name);
                 alter(state, &directory, &name, options, is_deferred)?;
             }
             Statement::AlterRoleSet { name, database, set } => {
-                let name = name.as_deref().unwrap_or(state.role());
+                let name = &state.role_named(name);
                 let edit = set_default(state, &directory, name, database.as_deref(), set.as_ref())?;
                 change_users(state, vec![edit], is_deferred)?;
             }
@@ -169,11 +169,10 @@ fn check_count<T>(roles: &[T]) -> Result<()> {
 /// The name of an existing user or role.
 fn name_of(state: &State, directory: &Directory, grantee: &Grantee) -> Result<String> {
     let name = match grantee {
-        Grantee::Public => "public",
-        Grantee::CurrentUser => state.role(),
-        Grantee::Role(name) => name,
+        Grantee::Public => "public".to_owned(),
+        Grantee::Role(name) => state.role_named(name),
     };
-    check_exists(directory, name).map(|()| name.to_owned())
+    check_exists(directory, &name).map(|()| name)
 }
 
 fn has(options: &[NamedOption], name: &str) -> bool {

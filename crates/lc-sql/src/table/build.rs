@@ -47,7 +47,18 @@ pub(super) fn perform(
     match work {
         Work::BuildIndex(index) => fill_index(cx, table, partition, index)?,
         Work::CompareKeys(index) => compare_keys(cx, table, index)?,
-        Work::Rewrite { into, changes } => copy_rows(cx, table, partition, into, changes, is_task)?,
+        Work::Rewrite { into, changes } => copy_rows(cx, (table, into), partition, changes, is_task, &mut Err)?,
+        Work::Redo { into, changes } => {
+            let mut has_skipped = false;
+            let mut skip = |error: Error| match &error.state.code()[..2] {
+                "22" | "23" => {
+                    has_skipped = true;
+                    Ok(())
+                }
+                _ => Err(error),
+            };
+            return copy_rows(cx, (table, into), partition, changes, is_task, &mut skip).map(|()| has_skipped);
+        }
         Work::NotNull(columns) => check_not_null(cx, table, partition, columns)?,
         Work::Validate(constraint) => check_constraint(cx, table, partition, constraint)?,
         Work::FindLabel { ty, region } => return find_label(cx, table, partition, *ty, *region),
@@ -246,11 +257,11 @@ pub(crate) fn rewrite(cx: &mut Context, old: &Table, table: &mut Table, changes:
 /// A task moves no row to another partition, where its client could read it.
 fn copy_rows(
     cx: &mut Context,
-    old: &Table,
+    (old, table): (&Table, &Table),
     partition: Partition,
-    table: &Table,
     changes: &[(ColumnId, String)],
     is_task: bool,
+    on_bad_value: &mut dyn FnMut(Error) -> Result<()>,
 ) -> Result<()> {
     require_unchanged(cx.txn, old, partition)?;
     let bound = changes.iter().map(|(id, sql)| {
@@ -261,9 +272,12 @@ fn copy_rows(
     for_each_row(cx, old, partition, &old.columns.iter().map(|column| column.id).collect::<Vec<_>>(), |cx, id, row| {
         row.clone_into(&mut new);
         for (position, value) in changes {
-            new[*position] = value.eval(cx, row)?;
+            match value.eval(cx, row) {
+                Ok(value) => new[*position] = value,
+                Err(error) => return on_bad_value(error),
+            }
             if table.columns[*position].not_null && new[*position].is_null() {
-                return Err(contains_null(cx, table, &table.columns[*position]));
+                return on_bad_value(contains_null(cx, table, &table.columns[*position]));
             }
         }
         let target = table.partition_of_row(&new)?;

@@ -34,6 +34,11 @@ pub(super) enum Work {
         region: Partition,
     },
     FindRow,
+    /// Like `Rewrite`, but it skips the rows whose values cause an error, and tells whether there were any.
+    Redo {
+        into: Table,
+        changes: Vec<(ColumnId, String)>,
+    },
 }
 
 pub(super) enum Task {
@@ -70,7 +75,7 @@ variants! {
     Task { 1 Rows { table work }, 2 Children { constraint keys }, 3 Restore { database time_ms copies } }
     Work {
         1 BuildIndex(it), 2 CompareKeys(it), 3 Rewrite { into changes }, 4 NotNull(it), 5 Validate(it),
-        6 FindLabel { ty region }, 7 FindRow
+        6 FindLabel { ty region }, 7 FindRow, 8 Redo { into changes }
     }
 }
 

@@ -76,6 +76,18 @@ impl Departed {
     }
 }
 
+/// The first write of this node's lost data directory that it lacks.
+fn first_loss(member: &Member) -> Option<Dot> {
+    if member.tables.level() < Level::APPLICATIONS {
+        return None;
+    }
+    let (applied, mut elsewhere) = (member.replicator.applied(), VersionVector::new());
+    member.replicator.peers().for_each(|(_, peer)| elsewhere.merge(&peer.have));
+    let is_earlier = |replica: ReplicaId| replica.node() == member.settings.node && replica < member.me;
+    let (replica, _) = elsewhere.iter().find(|&(replica, seq)| is_earlier(replica) && seq > applied.get(replica))?;
+    Some(Dot::new(replica, applied.get(replica) + 1))
+}
+
 impl Member {
     /// Nodes left or placements changed, so all reports about incomplete writes are outdated. Waiting entries are
     /// dropped, because the failed node itself may have sent them, and no other region could rely on that. A region
@@ -95,8 +107,7 @@ impl Member {
         self.health.lost_writes.take_if(|(dot, _)| self.replicator.applied().covers(*dot));
         // It takes seconds to learn whether such writes are lost. Until then, clients must not see the rows without them.
         let may_lack = self.incarnation() > 0 && !self.tables.restricted().is_empty();
-        self.health.awaits_own_writes =
-            may_lack && self.first_unaccepted_loss().is_some() && self.has_something_alone();
+        self.health.awaits_own_writes = may_lack && first_loss(self).is_some() && self.has_something_alone();
         let is_new = |replica: ReplicaId| replica.incarnation() > 0;
         if !self.state_transfer.departed.has_new_disk && !self.tables.restricted().is_empty() {
             let mut replicas = self.replicator.peers().filter_map(|(_, peer)| peer.replica).chain([self.me]);
@@ -150,15 +161,7 @@ impl Member {
 
     /// The first write of this node's lost data directory that it lacks, unless its operator has given those up.
     pub(super) fn first_unaccepted_loss(&self) -> Option<Dot> {
-        if self.settings.gives_up_lost_writes || self.tables.level() < Level::APPLICATIONS {
-            return None;
-        }
-        let (applied, mut elsewhere) = (self.replicator.applied(), VersionVector::new());
-        self.replicator.peers().for_each(|(_, peer)| elsewhere.merge(&peer.have));
-        let is_earlier = |replica: ReplicaId| replica.node() == self.settings.node && replica < self.me;
-        let (replica, _) =
-            elsewhere.iter().find(|&(replica, seq)| is_earlier(replica) && seq > applied.get(replica))?;
-        Some(Dot::new(replica, applied.get(replica) + 1))
+        first_loss(self).filter(|_| !self.settings.gives_up_lost_writes)
     }
 
     /// Serves no client until this write is applied.

@@ -190,7 +190,9 @@ impl Restore {
 
     /// The changes that create a database like the old one, without objects and closed to clients.
     pub fn plan_database(&self, session: &State) -> Result<(DatabaseChange, Vec<RegionChange>)> {
-        self.past.later_restriction.iter().try_for_each(|why| Err(lifts_restriction(why).with_hint(SINGLE_TABLES)))?;
+        (self.past.later_restriction)(None)
+            .iter()
+            .try_for_each(|why| Err(lifts_restriction(why).with_hint(SINGLE_TABLES)))?;
         let database = &self.past.database;
         let is_known = |owner: &String| session.directory().is_some_and(|it| it.rules(owner).is_some());
         let owner = Some(database.owner.clone()).filter(|owner| *owner != session.user && is_known(owner));
@@ -216,7 +218,8 @@ impl Restore {
     fn check_placement(&self, cx: &Context, table: &Table) -> Result<()> {
         self.check_targets(cx, table)?;
         let Some(now) = cx.schema.tables().find(|it| it.grant_id == table.grant_id) else {
-            return self.past.later_restriction.iter().try_for_each(|why| Err(lifts_restriction(why)));
+            let why = (self.past.later_restriction)(Some(table.created_ms).filter(|ms| *ms > 0));
+            return why.map_or(Ok(()), |why| Err(lifts_restriction(&why)));
         };
         let Some(regions) = cx.schema.regions().filter(|_| now.locality != table.locality) else { return Ok(()) };
         for source in table.partitions.iter() {

@@ -54,7 +54,7 @@ pub(super) fn edits(
         _ => 0,
     }];
     let (privileges, mut changed) = (grant::privileges(&statement.privileges, noun, all)?, Grants::default());
-    for role in if roles.is_empty() { &[Grantee::CurrentUser] } else { roles } {
+    for role in if roles.is_empty() { &[Grantee::Role(lc_sql_syntax::ast::RoleName::CurrentUser)] } else { roles } {
         let owner = name_of(cx.session, directory, role)?;
         if !cx.session.owns_database() && !access(cx.session)?.is_member(&owner) {
             bail!(INSUFFICIENT_PRIVILEGE, "must be member of role \"{owner}\"");

@@ -4,7 +4,7 @@ import fcntl
 import socket
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 # A region's second and third node use the ports of its first one + 100 and + 200.
@@ -13,15 +13,18 @@ FIRST, END = 18_000, 30_000
 
 
 @contextmanager
-def port_block() -> Iterator[int]:
-    """Reserves `BLOCK` ports and yields the first."""
+def port_block(blocks: int = 1) -> Iterator[int]:
+    """Reserves adjacent blocks of `BLOCK` ports and yields the first port."""
     for base in range(FIRST, END, BLOCK):
-        with (Path(tempfile.gettempdir()) / f"lightcone-ports-{base}.lock").open("w") as lock:
+        ports = range(base, base + blocks * BLOCK)
+        with ExitStack() as locks:
             try:
-                fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+                for first in ports[::BLOCK]:
+                    lock = locks.enter_context((Path(tempfile.gettempdir()) / f"lightcone-ports-{first}.lock").open("w"))
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError:
                 continue
-            if all(is_free(port) for port in range(base, base + BLOCK)):
+            if all(map(is_free, ports)):
                 yield base
                 return
     raise RuntimeError(f"no free block of {BLOCK} ports between {FIRST} and {END}")

@@ -41,8 +41,7 @@ def test_processor_time_per_write(tmp_path: Path) -> None:
         (tmp_path / str(shards)).mkdir()
         with ExitStack() as stack:
             # Four shards need more than one block of ports.
-            base_port = stack.enter_context(port_block())
-            assert stack.enter_context(port_block()) == base_port + 300, "other tests are running"
+            base_port = stack.enter_context(port_block(2))
             cluster = Sharded(tmp_path / str(shards), base_port, ["us-east"], shards)
             stack.callback(cluster.stop)
             cluster.wait_ready()

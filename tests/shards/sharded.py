@@ -26,8 +26,8 @@ class Sharded(Cluster):
         return self.base_port + 1 + self.regions.index(region) + 100 * seat
 
     def directory(self, node: str) -> Path:
-        region, _, shard = node.partition("/")
-        return self.data / (region if shard in ("", "s0") else f"{region}.{shard}")
+        region, shard, number = [*node.split("/"), "", ""][:3]
+        return self.data / ".".join(part for part in (region, number, shard) if part not in ("", "1", "s0"))
 
     def direct(self, node: str, **options: Any) -> redis.Redis:
         """A plain client of the listener for cluster clients. It sees one shard, and its `MOVED`."""
@@ -40,9 +40,11 @@ class Sharded(Cluster):
 
 
 @contextmanager
-def sharded(directory: Path, regions: Sequence[str] = ("us-east", "eu-west"), shards: int = 2) -> Iterator[Sharded]:
-    with port_block() as base_port:
-        cluster = Sharded(directory, base_port, regions, shards)
+def sharded(
+    directory: Path, regions: Sequence[str] = ("us-east", "eu-west"), shards: int = 2, nodes_per_region: int = 1
+) -> Iterator[Sharded]:
+    with port_block(nodes_per_region) as base_port:
+        cluster = Sharded(directory, base_port, regions, shards, nodes_per_region)
         try:
             cluster.wait_ready()
             yield cluster

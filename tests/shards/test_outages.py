@@ -88,6 +88,18 @@ def test_another_region_serves_the_shard_of_a_failed_node_unless_a_placement_for
                 os.kill(pid, signal.SIGCONT)
 
 
+def test_a_shard_stays_in_its_region_until_both_of_its_nodes_there_have_failed(tmp_path: Path) -> None:
+    with sharded(tmp_path, regions=(US, EU, AP), nodes_per_region=2) as cluster:
+        cluster.create_table("local", "--placement", US)
+        client, key, local = cluster.redis(US), cluster.key(1, "cart:"), cluster.key(1, "local:")
+        os.kill(cluster.pid(f"{US}/s1/1"), signal.SIGKILL)
+        wait_until(lambda: client.set(local, "private"), "the other node of the region serves the shard")
+        os.kill(cluster.pid(f"{US}/s1/2"), signal.SIGKILL)
+        wait_until(lambda: client.set(key, 1), "another region serves the shard")
+        with pytest.raises(redis.ResponseError, match="UNAVAILABLE.*placement forbids"):
+            client.get(local)
+
+
 def test_a_narrower_placement_ends_the_blocked_commands_of_other_regions(tmp_path: Path) -> None:
     with sharded(tmp_path, regions=(US, EU, AP)) as cluster, ThreadPoolExecutor() as pool:
         cluster.create_table("jobs")

@@ -5,6 +5,7 @@ import json
 from collections.abc import Sequence
 
 from context import Run
+from data.documents import Document
 from harness.clocks import shift_clock
 from model import Record
 from server import Server
@@ -69,7 +70,17 @@ def isolate(run: Run) -> None:
     key = f"isolated:{run.cluster.tag_in(node.shard)}:{next(run.numbers)}"
     run.execute(node, ("SET", key, node.name))
     run.faults.callback(run.model.records.__setitem__, key, Record(("GET", key), node.name))
+    if run.cluster.is_upgraded:
+        patch_on_both_sides(run, f"{key}:json", [node, run.random.choice(peers(run, node))])
     expect_loss_alarm(run, node)
+
+
+def patch_on_both_sides(run: Run, key: str, sides: Sequence[Server]) -> None:
+    """Each side creates the same document and object, with a member of its own."""
+    for node in sides:
+        run.execute(node, ("JSON.MERGE", key, "$", json.dumps({"seen": {node.name: True}})))
+    merged = Document(("JSON.GET", key), {"seen": {node.name: True for node in sides}})
+    run.faults.callback(run.model.records.__setitem__, key, merged)
 
 
 def relayed_pairs(run: Run) -> list[tuple[str, str]]:

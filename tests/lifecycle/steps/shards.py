@@ -7,7 +7,7 @@ from model import SQL_TABLES, TAGS
 from redis.crc import key_slot
 from server import Server
 
-from .erasure import has_remains, purge
+from .erasure import erasable, erase, has_remains, purge
 from .registry import NODES_MAX, step
 
 
@@ -72,6 +72,20 @@ def move_tag(run: Run, tag: str) -> None:
     target = run.random.choice([shard for shard in run.cluster.shards if shard != run.cluster.shard_of(tag)])
     slot = key_slot(tag.encode())
     operate(run, "move", "--slots", f"{slot - 300}-{slot + 300}", "--to", target)
+    assert run.cluster.shard_of(tag) == target, f"the shards are {run.cluster.shards}"
+
+
+@step(when=lambda run: len(run.cluster.shards) > 1 and erasable(run), weight=2)
+def erase_during_move(run: Run) -> None:
+    """The erasure may abort a part of the move, and must reach the second copy."""
+    prepare(run)
+    node, tag = run.random.choice(run.cluster.select(shard=0)), run.random.choice(TAGS)
+    target = run.random.choice([shard for shard in run.cluster.shards if shard != run.cluster.shard_of(tag)])
+    slot = key_slot(tag.encode())
+    node.cli("shard", "move", "--slots", f"{slot - 300}-{slot + 300}", "--to", target, "--no-wait")
+    erase(run)
+    node.cli("shard", "status", "--wait")
+    run.cluster.read_layout(run.cluster.anchor())
     assert run.cluster.shard_of(tag) == target, f"the shards are {run.cluster.shards}"
 
 

@@ -282,7 +282,7 @@ def test_no_transfer_is_divided(bank: tuple[Path, int, int], nodes: Nodes, tmp_p
     assert first.redis.get(ACCOUNTS[1]) == str(received + 1)
 
 
-def test_the_restore_of_one_shard_warns_of_the_transfers_that_it_divides(nodes: Nodes, tmp_path: Path) -> None:
+def test_the_restore_of_one_shard_refuses_to_divide_transfers(nodes: Nodes, tmp_path: Path) -> None:
     [first, *_], upper = two_shards(nodes, archive := tmp_path / "archive", EU, AP)
     first.cli("table", "create", "bank", "--writers", f"consensus({US})")
     add_spares(nodes, first, archive, US, EU, AP)
@@ -297,7 +297,14 @@ def test_the_restore_of_one_shard_warns_of_the_transfers_that_it_divides(nodes: 
     command = ("shard", "restore", 1, "--nodes-are-gone", "--dry-run", "--at", first.url)
     assert "transactions" not in wait_until(lambda: (it := lightcone(*command)).stdout and [it.stderr], "a plan")[0]
     lose_entries(archive, 1, during, after)
-    assert "this restore divides transactions" in lightcone(*command).stderr
+    refused = lightcone(*(word for word in command if word != "--dry-run"))
+    assert refused.returncode and "this restore divides transactions" in refused.stderr
+    allowed = lightcone(*command, "--allow-partial-transactions")
+    assert allowed.returncode == 0 and "warning: this restore divides transactions" in allowed.stderr
+    alone = nodes.init(US, "--shard-of", str(first.directory)).as_shard(1, "8192-16383", first)
+    refused = lightcone("restore", "--config", archiving(alone, archive).config)
+    assert refused.returncode and "lacks part of the transaction" in refused.stderr
+    alone.restore("--allow-partial-transactions")
 
 
 def test_a_one_time_backup_divides_no_transfer(nodes: Nodes, tmp_path: Path) -> None:
@@ -339,7 +346,7 @@ def test_a_one_time_backup_needs_the_latest_transactions_but_not_every_region(no
     assert "can be divided" not in warnings()
     # As after a crash between the completions of the two shards.
     (backup / "shard-1/0001").rename(backup / "shard-1/0001.draft")
-    assert "can be divided" in warnings()
+    assert "nothing was restored: not all shards" in warnings()
 
 
 def test_a_missing_archive_uses_no_spare(nodes: Nodes, tmp_path: Path) -> None:

@@ -82,7 +82,10 @@ def test_other_regions_keys_are_unlocked_and_no_transfer_is_divided(nodes: Nodes
     upper = nodes.init(US, "--shard-of", str(lower.directory)).as_shard(1, layout[1], lower)
     warnings = ""
     for number, node in enumerate((lower, upper)):
-        done = lightcone("restore", "--config", node.config, "--from", tmp_path / "backup" / f"shard-{number}", "--wait-for", "none")
+        command = ("restore", "--config", node.config, "--from", tmp_path / "backup" / f"shard-{number}", "--wait-for", "none")
+        done = lightcone(*command)
+        assert (f"add {EU} to --wait-for" in done.stderr) == bool(done.returncode) and "warning: trans" not in done.stderr
+        done = lightcone(*command, "--allow-partial-transactions") if done.returncode else done
         assert done.returncode == 0, done.stderr
         warnings += done.stderr
         node.start()

@@ -71,6 +71,9 @@ pub enum NewOperation {
         /// The regions whose archives must have it. Default: those in which shard 0 archives.
         #[serde(default)]
         source_regions: Vec<String>,
+        /// Whether transactions across shards may lose their part in this shard.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        allow_partial_transactions: bool,
     },
     /// Moves a shard's slots to the other shards, and removes it.
     Remove {

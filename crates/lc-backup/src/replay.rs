@@ -56,6 +56,11 @@ impl Replay {
         Ok(self.restoring.entries(std::mem::take(&mut self.entries))?)
     }
 
+    /// The writes that are restored so far.
+    pub fn vector(&mut self) -> Result<Vector, Error> {
+        self.replay().map(|()| crate::stored(self.restoring.applied()))
+    }
+
     /// Ends the entries of one backup, and checks the records against its moment.
     pub fn entries_end(&mut self, moment: &Value) -> Result<(), Error> {
         self.replay()?;

@@ -68,6 +68,8 @@ pub struct Target<'a> {
     pub plan: Option<&'a RestorePlan>,
     /// Whether the node begins the new cluster, although its configuration is that of a member.
     pub begins_cluster: bool,
+    /// Whether keys may stay locked for a region that is left out.
+    pub may_keep_locks: bool,
 }
 
 /// The result of a restore.
@@ -166,7 +168,7 @@ impl Draft {
         };
         let has_foreign_keys = target.shard.map_or(Ok(false), |shard| restoring.has_keys_outside(shard))?;
         let (discarded, is_copied) = (restoring.discarded(), !has_all || erased.needs_copy || has_foreign_keys);
-        let locking = locking_regions(&restoring.locked_keys()?, &declared, target);
+        let locking = locking_regions(&restoring.locked_keys()?, &declared, target)?;
         let disk = encryption::with_keys(RealDisk::open(&draft)?, keys.as_ref());
         if keys.is_some() && prefix.is_none() {
             encryption::mark(disk.as_ref())?;
@@ -210,7 +212,7 @@ impl Draft {
 }
 
 /// Only the primary in a key's home can finish its transaction.
-fn locking_regions(locked: &[Vec<u8>], tables: &Tables, target: &Target<'_>) -> BTreeSet<String> {
+fn locking_regions(locked: &[Vec<u8>], tables: &Tables, target: &Target<'_>) -> Result<BTreeSet<String>, Error> {
     let is_home = |region: &str, key: &Vec<u8>| match &tables.of_key(key).policy.writers {
         Writers::Home(home @ lc_policy::Home::Segment(_)) => home.of_key(key) == Some(region.as_bytes()),
         _ => false,
@@ -218,7 +220,14 @@ fn locking_regions(locked: &[Vec<u8>], tables: &Tables, target: &Target<'_>) -> 
     let is_left_out =
         |it: &&String| !target.awaited.contains(*it) && ![target.region, target.in_place_of].contains(&&***it);
     let left_out = target.provenance.regions.iter().filter(is_left_out);
-    left_out.filter(|region| locked.iter().any(|key| is_home(region, key))).cloned().collect()
+    let locking = BTreeSet::from_iter(left_out.filter(|it| locked.iter().any(|key| is_home(it, key))).cloned());
+    match locking.first().filter(|_| !target.may_keep_locks) {
+        Some(region) => Err(Error::Restore(format!(
+            "transactions across shards had locked keys whose home is {region}, and they would stay locked without that \
+             region; add {region} to --wait-for, or pass --allow-partial-transactions"
+        ))),
+        None => Ok(locking),
+    }
 }
 
 fn awaited_by_homes(tables: &Tables, target: &Target<'_>) -> Vec<String> {

@@ -113,6 +113,11 @@ impl Restoring {
         self.prefix = Some(prefix);
     }
 
+    /// The writes that are restored so far.
+    pub fn applied(&self) -> &VersionVector {
+        &self.standing.applied
+    }
+
     /// The number of entries of which a failover discarded ops.
     pub fn discarded(&self) -> u64 {
         self.cut.as_ref().map_or(0, |(cut, _)| cut.discarded())

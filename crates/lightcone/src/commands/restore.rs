@@ -26,7 +26,7 @@ use lc_node::{Draft, Restored, Shard, Target};
 use serde_json::json;
 
 use self::from_archive::Selection;
-use self::report::{notes, report, warn_of_divided};
+use self::report::{describe_divided, note_division, notes, report};
 use self::shards::Part;
 pub use self::shards::{divided_by, missing_archive, on_spare};
 use self::timeline_choice::Wanted;
@@ -100,7 +100,8 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
     let latest = latest::of_backups(last, &access, (options.keys.as_deref(), &providers)).await?;
     if super::backup::shards::lacks_other_shards(last) {
-        eprintln!("warning: not all shards have a backup of this run, so transactions across shards can be divided");
+        let why = "not all shards have a backup of this run, so transactions across shards can be divided";
+        note_division(&[why.to_owned()], may_divide(&node, options))?;
     }
     let cut = |backup: &super::backup::manifest::Backup| {
         backup.manifest.run.filter(|_| backup.dir == last.dir).and_then(|run| run.before_ms)
@@ -150,7 +151,15 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
     let shard = restored_shard(&node, &wanted.shard, plan.shard.as_ref())?;
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = plan.source();
-    let fill = async |replay: &mut Replay| plan.fill(replay, cut).await;
+    let fill = async |replay: &mut Replay| {
+        let complete_ms = plan.fill(replay, cut).await?;
+        if cut.is_none() && !wanted.shard.slots.is_all() {
+            let end = (&replay.vector()?, complete_ms.unwrap_or(0));
+            let divided = describe_divided(shards::divided_transactions(&store, &timelines, &plan.timeline, end).await);
+            note_division(&divided, part.plan.is_some() || may_divide(&node, options))?;
+        }
+        Ok(complete_ms)
+    };
     let edition = plan.definitions.provenance.as_ref().map(|it| it.edition).unwrap_or_default();
     let content = Content {
         source,
@@ -186,9 +195,6 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
             cluster.shards.len(),
             cluster.missing_spares()
         );
-    } else if cut.is_none() && !wanted.shard.slots.is_all() {
-        let end = (&restored.vector, complete_ms.unwrap_or(0));
-        warn_of_divided(shards::divided_transactions(&store, &timelines, &plan.timeline, end).await);
     }
     Ok(report(&node, &outcome, options, details, &notes))
 }
@@ -241,6 +247,8 @@ async fn restore(
         shard: shard.as_ref(),
         plan: part.plan.as_ref().filter(|_| part.first.is_some()),
         begins_cluster: begins_cluster(node, options, latest, part.first.is_some())?,
+        // The planner of a whole cluster has checked all shards.
+        may_keep_locks: part.plan.is_some() || may_divide(node, options),
     };
     let local = without_bucket(node, &source, found.tables, &target);
     let mut draft = begin_draft(local.as_ref().unwrap_or(node), provider, source, found.tables).await?;
@@ -304,6 +312,7 @@ fn wishes<'a>(
     shard: Option<&'a Shard>,
 ) -> lc_backup::Wanted<'a> {
     lc_backup::Wanted {
+        sql_table_created_ms: None,
         shard,
         is_one_of_shards: false,
         in_place_of: options.in_place_of.as_deref().unwrap_or(&node.region),
@@ -320,6 +329,11 @@ fn wishes<'a>(
 /// Whether `lightcone cluster init` has written the configuration. It names no peer, so the node cannot join a cluster.
 fn is_first_node(node: &lc_node::Config) -> bool {
     node.joined && node.peers.is_empty() && node.remote.is_none()
+}
+
+/// A shard's first node sets its state. The other nodes only add to it.
+fn may_divide(node: &lc_node::Config, options: &RestoreOptions) -> bool {
+    options.allow_partial_transactions || !is_first_node(node)
 }
 
 /// Whether a first node that is restored in place begins a new cluster. Other nodes of its cluster may still run, and

@@ -26,8 +26,8 @@ struct Survey<'a> {
 pub(super) async fn plan(node: &Arc<Node>, growth: &Growth, request: &NewOperation) -> Result<Plan, Refusal> {
     check_request(node, growth, request)?;
     super::check_level(node).await?;
-    if let NewOperation::Restore { shard, source_regions } = request {
-        return super::restoring::plan(node, *shard, source_regions).await;
+    if let NewOperation::Restore { shard, source_regions, allow_partial_transactions } = request {
+        return super::restoring::plan(node, *shard, source_regions, *allow_partial_transactions).await;
     }
     let lost = if let NewOperation::Remove { shard, discard: true, .. } = request { Some(*shard) } else { None };
     let survey = Survey::take(node, lost).await?;

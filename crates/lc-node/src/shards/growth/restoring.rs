@@ -21,7 +21,7 @@ use crate::admin::Refusal;
 
 /// Plans the restore of a shard whose nodes are all gone. `sources` are the regions whose archives must have it; by
 /// default those in which shard 0 archives.
-pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> Result<Plan, Refusal> {
+pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String], may_divide: bool) -> Result<Plan, Refusal> {
     if number == 0 {
         return Err(Refusal::conflict("shard 0 is running; see docs/operate/shard-restore.md if it is ever lost"));
     }
@@ -68,16 +68,26 @@ pub(super) async fn plan(node: &Arc<Node>, number: u16, sources: &[String]) -> R
         }
     }
     Signer::find(node).await?;
-    let warnings = match find_divided(node, &plan, &first).await {
-        Ok(Divided { count: 0, .. }) => Vec::new(),
-        Ok(Divided { count, period: (from, to), .. }) => vec![format!(
-            "this restore divides transactions across shards: {count} journal entries of other shards, from {from} \
-             to {to} UTC, rely on writes that shard {number} has lost; correct their keys afterwards, or restore the whole \
-             cluster, which divides none"
-        )],
-        Err(why) => vec![format!("this restore may divide transactions across shards, which cannot be checked: {why}")],
-    };
+    let warnings = Vec::from_iter(division(number, find_divided(node, &plan, &first).await));
+    if let Some(why) = warnings.first().filter(|_| !may_divide) {
+        return Err(Refusal::conflict(format!(
+            "{why}; restore the whole cluster, which divides none, or pass --allow-partial-transactions and correct \
+             their keys afterwards"
+        )));
+    }
     Ok(Plan { kind: "restore".to_owned(), steps: vec![Step::Restore(plan)], warnings })
+}
+
+/// What the restore of a shard does to transactions across shards, unless it keeps them whole.
+fn division(number: u16, found: Result<Divided, Refusal>) -> Option<String> {
+    match found {
+        Ok(Divided { count: 0, .. }) => None,
+        Ok(Divided { count, period: (from, to), .. }) => Some(format!(
+            "this restore divides transactions across shards: {count} journal entries of other shards, from {from} \
+             to {to} UTC, rely on writes that shard {number} has lost"
+        )),
+        Err(why) => Some(format!("this restore may divide transactions across shards, which cannot be checked: {why}")),
+    }
 }
 
 /// Each region adds the writes of its archive, so the last one compares with all that will be restored.

@@ -108,6 +108,10 @@ pub struct RestoreOptions {
     /// be repeated.
     #[arg(long, value_name = "NAME")]
     pub may_leave_out: Vec<String>,
+    /// Restore a shard even if transactions across shards lose a part, or keep keys locked for a region that is left out.
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_partial_transactions: bool,
     /// A list from `lightcone erase export`, whose keys are left out. The list beside the backups or in the archive is
     /// always used. Can be repeated. Every restored node must get the same lists.
     #[arg(long, value_name = "FILE")]

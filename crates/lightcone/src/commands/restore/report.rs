@@ -30,17 +30,28 @@ pub(super) fn notes(plan: &Selection, &Outcome { ref restored, complete_ms, .. }
     notes
 }
 
-/// Names the other shards' entries that rely on lost ones. The restore has succeeded in any case.
-pub(super) fn warn_of_divided(entries: Result<std::collections::BTreeSet<(u64, u16, lc_core::Dot)>, Error>) {
+/// Names the other shards' entries that rely on lost ones.
+pub(super) fn describe_divided(
+    entries: Result<std::collections::BTreeSet<(u64, u16, lc_core::Dot)>, Error>,
+) -> Vec<String> {
+    let describe = |(ms, shard, dot)| {
+        format!("this archive lacks part of the transaction in entry {dot} of shard {shard} at {} UTC", utc(ms))
+    };
     match entries {
-        Ok(all) => all.iter().for_each(|(ms, shard, dot)| {
-            eprintln!(
-                "warning: this archive lacks part of the transaction in entry {dot} of shard {shard} at {} UTC",
-                utc(*ms)
-            );
-        }),
-        Err(error) => eprintln!("warning: cannot check the transactions across shards: {error}"),
+        Ok(all) => all.into_iter().map(describe).collect(),
+        Err(error) => vec![format!("cannot check the transactions across shards: {error}")],
     }
+}
+
+/// Refuses a restore that divides transactions across shards, or warns if that is allowed.
+pub(super) fn note_division(reasons: &[String], is_allowed: bool) -> Result<(), Error> {
+    if let Some(why) = reasons.first().filter(|_| !is_allowed) {
+        return Err(Error::Usage(format!(
+            "nothing was restored: {why}; restore all shards to one time, or pass --allow-partial-transactions"
+        )));
+    }
+    reasons.iter().for_each(|why| eprintln!("warning: {why}"));
+    Ok(())
 }
 
 /// Says what the node will wait for before it accepts all writes. A script that uses `--json` shows this too.

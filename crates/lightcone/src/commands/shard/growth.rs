@@ -59,6 +59,9 @@ pub enum GrowthAction {
         /// The regions whose archives must have the shard. Default: those in which shard 0 archives.
         #[arg(long, value_name = "NAMES", value_delimiter = ',')]
         source_regions: Vec<String>,
+        /// Restore even if transactions across shards lose their part in this shard.
+        #[arg(long)]
+        allow_partial_transactions: bool,
         /// How to run.
         #[command(flatten)]
         options: RunOptions,
@@ -124,8 +127,8 @@ pub async fn run(endpoint: &EndpointOptions, action: GrowthAction) -> Result<(),
             }
             (NewOperation::Remove { shard: number, discard, max_pause_ms: options.max_pause }, options.run)
         }
-        GrowthAction::Restore { number, source_regions, options, .. } => {
-            (NewOperation::Restore { shard: number, source_regions }, options)
+        GrowthAction::Restore { number, source_regions, allow_partial_transactions, options, .. } => {
+            (NewOperation::Restore { shard: number, source_regions, allow_partial_transactions }, options)
         }
         GrowthAction::Status { wait } => {
             let body = node.ask("GET", STATUS, None, &[]).await?;

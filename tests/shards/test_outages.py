@@ -88,6 +88,26 @@ def test_another_region_serves_the_shard_of_a_failed_node_unless_a_placement_for
                 os.kill(pid, signal.SIGCONT)
 
 
+@pytest.mark.short
+def test_a_cluster_client_keeps_a_shard_whose_node_in_its_region_has_failed(tmp_path: Path) -> None:
+    with sharded(tmp_path, regions=(US, EU, AP)) as cluster:
+        client, key = redis.RedisCluster("127.0.0.1", cluster.resp_port(US) + 25), cluster.key(1, "cart:")
+        assert client.incr(key) == 1
+        wait_until(lambda: cluster.redis(EU).get(key), "the other regions have the key")
+        cluster.fault("kill", f"{US}/s1")
+        wait_until(lambda: client.get(key) == b"1", "another region serves the shard")
+        assert client.incr(key) == 2 and client.eval("return redis.call('INCR', KEYS[1])", 1, key) == 3
+        with cluster.direct(US).pubsub() as subscriber:
+            subscriber.ssubscribe(key)
+            assert subscriber.get_message(timeout=30)["type"] == "ssubscribe"
+            cluster.redis(EU).spublish(key, "hello")
+            assert subscriber.get_message(timeout=30)["data"] == "hello"
+        with pytest.raises(redis.ResponseError, match="UNAVAILABLE"):
+            list(client.scan_iter())
+        cluster.fault("start", f"{US}/s1")
+        wait_until(lambda: client.get(key) == b"3" and len(client.get_primaries()) == 2, "the client returns to the node")
+
+
 def test_a_shard_stays_in_its_region_until_both_of_its_nodes_there_have_failed(tmp_path: Path) -> None:
     with sharded(tmp_path, regions=(US, EU, AP), nodes_per_region=2) as cluster:
         cluster.create_table("local", "--placement", US)

@@ -52,6 +52,8 @@ pub struct SlotOwner {
     pub port: u16,
     /// Whether it is reachable.
     pub is_up: bool,
+    /// Whether this node takes its place, and forwards its commands to another region.
+    pub is_forwarded: bool,
 }
 
 /// The state of one connection.
@@ -167,9 +169,10 @@ impl Session {
         }
         let resumed = self.take_moved_wait(words, engine.host().now_ms());
         let resumed = resumed.as_deref().map(super::refs);
+        let is_forwarded = || engine.host().other_shards().iter().any(|it| it.is_forwarded && it.slots.contains(slot));
         let route = match () {
             () if is_named("acl") => Ok(ShardRoute::First(owned(words))),
-            () if self.is_cluster_client(engine.host()) => Ok(ShardRoute::Redirect(slot)),
+            () if self.is_cluster_client(engine.host()) && !is_forwarded() => Ok(ShardRoute::Redirect(slot)),
             () if is_named("watch") => Ok(ShardRoute::Owner(ToOwner {
                 slot,
                 commands: vec![owned(words)],
@@ -200,6 +203,12 @@ impl Session {
         let is_sub = |name: &str| args.first().is_some_and(|first| is(first, name));
         let changes_users = command.name == "acl" && (is_sub("setuser") || is_sub("deluser"));
         let is_plain = || !self.is_cluster_client(engine.host());
+        // The client's map has no node for that shard, so it would take this shard's keys for all of them.
+        if covers_all_keys(command) && !is_plain() && engine.host().other_shards().iter().any(|it| it.is_forwarded) {
+            return Err(Error::Unavailable(
+                "a shard has no node in this region, so not all keys can be reached".to_owned(),
+            ));
+        }
         let is_spread = combine_of(command, args).is_some() && is_plain();
         let concerns_all = changes_users || is_spread || covers_all_keys(command) && is_plain();
         if self.queue.is_some() && concerns_all && shard.slots.is_all() && is_plain() {

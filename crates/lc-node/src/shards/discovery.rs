@@ -205,6 +205,11 @@ impl Node {
     pub(crate) fn other_slot_owners(&self) -> Vec<SlotOwner> {
         let map = self.shards.map.read();
         let owner = |&number: &u16| {
+            let slots = map.shards[&number].slots.clone();
+            if !map.is_here(number) && !map.stand_ins(number).is_empty() {
+                let (id, host) = Default::default();
+                return Some(SlotOwner { slots, id, host, port: 0, is_up: false, is_forwarded: true });
+            }
             let described = map.neighbours(number).filter_map(|node| {
                 let description = map.contacts.get(&node.address)?.description.as_ref()?;
                 Some((map.live(number, node).is_some(), description))
@@ -212,7 +217,7 @@ impl Node {
             let (is_up, description) = described.min_by_key(|(is_up, _)| !is_up)?;
             let (host, port) = description.cluster_address.as_ref()?.rsplit_once(':')?;
             let (id, host) = (Node::cluster_id_of(number, description.node), host.trim_matches(['[', ']']).to_owned());
-            Some(SlotOwner { slots: map.shards[&number].slots.clone(), id, host, port: port.parse().ok()?, is_up })
+            Some(SlotOwner { slots, id, host, port: port.parse().ok()?, is_up, is_forwarded: false })
         };
         map.shards.keys().filter(|number| Some(**number) != map.own).filter_map(owner).collect()
     }

@@ -13,7 +13,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use lc_core::VersionVector;
-use lc_db::{Error, Ownership, Receipt, Reply, Session, ShardRoute, Tally, ToOwner, Watch};
+use lc_db::{Error, Ownership, Receipt, Reply, Session, ShardRoute, SlotOwner, Tally, ToOwner, Watch};
 use lc_member::{MayWait, Wait};
 
 use self::upstream::{Upstream, may_send};
@@ -386,16 +386,14 @@ impl Node {
     /// outdated, but any node that it names redirects the client again.
     fn redirection(&self, slot: u16) -> Option<Error> {
         let (number, slots) = self.shards.map.read().owner(slot)?;
+        let own_address = || Some(self.shards.cluster_address.get()?.replace(['[', ']'], ""));
         let address = match self.shards.ownership() {
             // The slot has arrived while the command waited.
-            Ownership::Shard(own) if own.number == number && own.slots.contains(slot) => {
-                self.shards.cluster_address.get()?.replace(['[', ']'], "")
-            }
-            _ => self
-                .other_slot_owners()
-                .iter()
-                .find(|it| it.slots == slots)
-                .map(|it| format!("{}:{}", it.host, it.port))?,
+            Ownership::Shard(own) if own.number == number && own.slots.contains(slot) => own_address()?,
+            _ => match self.other_slot_owners().into_iter().find(|it| it.slots == slots)? {
+                SlotOwner { is_forwarded: true, .. } => own_address()?,
+                SlotOwner { host, port, .. } => format!("{host}:{port}"),
+            },
         };
         self.shards.redirected.fetch_add(1, Ordering::Relaxed);
         Some(Error::Raised(format!("MOVED {slot} {address}")))

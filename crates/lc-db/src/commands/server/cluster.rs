@@ -98,7 +98,8 @@ fn owners(session: &Session, host: &dyn Host, id: &str) -> Result<Vec<SlotOwner>
     // A TLS client checks the certificate against the host in the map.
     let name = session.server_name.as_deref().map_or(ip, str::to_owned);
     let mut owners = host.other_shards();
-    owners.push(SlotOwner { slots, id: id.to_owned(), host: name, port, is_up: true });
+    let slots = owners.extract_if(.., |it| it.is_forwarded).fold(slots, |slots, it| slots.union(&it.slots));
+    owners.push(SlotOwner { slots, id: id.to_owned(), host: name, port, is_up: true, is_forwarded: false });
     owners.sort_by_key(|owner| owner.slots.first());
     Ok(owners)
 }
@@ -128,7 +129,7 @@ fn shard(owner: &SlotOwner) -> Reply {
 /// A node's line in the format of Redis. The port after `@` is that of Redis' own links between nodes, which do not
 /// exist here.
 fn line(owner: &SlotOwner, own_id: &str) -> String {
-    let SlotOwner { slots, id, host, port, is_up } = owner;
+    let SlotOwner { slots, id, host, port, is_up, .. } = owner;
     let (flags, link) = match is_up {
         true if id == own_id => ("myself,master", "connected"),
         true => ("master", "connected"),
@@ -139,7 +140,13 @@ fn line(owner: &SlotOwner, own_id: &str) -> String {
 }
 
 fn info(own: Option<SlotSet>, others: &[SlotOwner]) -> Reply {
-    let count = |is_up| others.iter().filter(|it| it.is_up == is_up).map(|it| u32::from(it.slots.count())).sum::<u32>();
+    let count = |is_ok| {
+        others
+            .iter()
+            .filter(|it| (it.is_up || it.is_forwarded) == is_ok)
+            .map(|it| u32::from(it.slots.count()))
+            .sum::<u32>()
+    };
     let (ok, failed) = (count(true) + own.map_or(0, |slots| u32::from(slots.count())), count(false));
     // Clients refuse to start while the state is `fail`, although the other shards would serve them.
     let state = if ok + failed >= u32::from(Slot::COUNT) { "ok" } else { "fail" };

@@ -131,6 +131,6 @@ def test_connections_and_memory_are_limited(nodes):
     node.start()
     first, second = server.connect(), server.connect()
     assert "too many clients" in refusal(server)
-    assert failure(first, "SELECT repeat('x', 1000) || n FROM generate_series(1, 10000) n ORDER BY 1") == "53200"
+    assert failure(first, "SELECT array_agg(repeat('x', 1000) || n) FROM generate_series(1, 10000) n") == "53200"
     second.close()
     wait_until(lambda: not refusal(server), "a connection is free")

@@ -136,8 +136,7 @@ def nest(template: str, core: str, depth: int) -> str:
 
 WIDE = "repeat('x', 1000000) || g"
 EXCESSIVE = {
-    "sort": (f"SELECT {WIDE} FROM generate_series(1, 1000) g ORDER BY 1", "53200"),
-    "groups": (f"SELECT max({WIDE}) FROM generate_series(1, 1000) g GROUP BY g", "53200"),
+    "one group": (f"SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY {WIDE}) FROM generate_series(1, 1000) g", "53200"),
     "one row": ("SELECT " + ", ".join(["repeat('x', 1000000 + g)"] * 1000) + " FROM abs(1) g", "53200"),
     "doubling": ("SELECT " + nest("({} BETWEEN true AND true)", "true", 40), "53200"),
     "joins": ("SELECT 1 FROM " + ", ".join(f"users u{it}" for it in range(3000)), "54001"),

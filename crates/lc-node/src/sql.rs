@@ -120,6 +120,11 @@ impl SqlNode {
             || known.tables.homes().replica_of(node) != commit.replica
     }
 
+    /// The data directory, and the free space below which the node refuses writes.
+    pub fn disk(&self) -> (Arc<dyn lc_env::Disk>, u64) {
+        (self.0.control_plane.disk.clone(), self.0.config.disk_reserve_bytes)
+    }
+
     /// The permissions of a user whose client has connected in `region`.
     pub fn principal(&self, user: &str, region: &str) -> Arc<Principal> {
         let policy = self.0.access.policy();

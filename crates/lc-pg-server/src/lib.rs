@@ -34,6 +34,7 @@ mod shards;
 mod sign_in;
 mod socket;
 mod storage;
+mod temporary_files;
 mod threads;
 
 pub use durability::Weakness;

@@ -21,6 +21,7 @@ use crate::problems::Problems;
 use crate::restore::Archive;
 use crate::sessions::Sessions;
 use crate::sign_in::NodePassword;
+use crate::temporary_files::NodeFiles;
 use crate::threads::{Origin, Threads};
 
 const TICK: Duration = Duration::from_millis(300);
@@ -36,6 +37,8 @@ pub struct Settings {
     pub connections_max: usize,
     /// The memory of all running statements.
     pub memory_bytes_max: usize,
+    /// The size of all their temporary files.
+    pub temporary_bytes_max: u64,
     /// A silent client is probed after this time, and disconnected after twice as long.
     pub keepalive: Option<Duration>,
     /// Statements that take this long are logged.
@@ -56,6 +59,8 @@ pub struct Counts {
     pub forwarded_requests: u64,
     /// Sessions that a panic has ended.
     pub panics: u64,
+    /// The size of the statements' temporary files.
+    pub temporary_bytes: u64,
 }
 
 /// The SQL sessions of one node.
@@ -77,19 +82,24 @@ pub struct SqlServer {
     pub(crate) password: NodePassword,
     pub(crate) refused: AtomicU64,
     pub(crate) forwarded_requests: AtomicU64,
+    files: NodeFiles,
     is_stopping: AtomicBool,
 }
 
 impl SqlServer {
     /// Begins to serve the other nodes. Call it on the node's runtime.
     pub fn start(node: Arc<Node>, settings: Settings, archive: Option<Arc<dyn Archive>>) -> Arc<SqlServer> {
+        let node = SqlNode(node);
+        let (disk, reserve_bytes) = node.disk();
+        let files = NodeFiles::new(disk, settings.temporary_bytes_max, reserve_bytes);
         let server = Arc::new(SqlServer {
-            node: SqlNode(node),
+            node,
+            files: files.clone(),
             settings,
             archive,
             runtime: Handle::current(),
             clock: RealClock::new(),
-            engine: Arc::new(Engine::new(settings.memory_bytes_max)),
+            engine: Arc::new(Engine::new(settings.memory_bytes_max).with_files(files)),
             sessions: Sessions::default(),
             channels: Channels::default(),
             threads: Threads::default(),
@@ -138,6 +148,7 @@ impl SqlServer {
             forwarded_sessions: self.sessions.count(|it| it.origin() == Origin::Peer),
             refused: self.refused.load(Relaxed),
             forwarded_requests: self.forwarded_requests.load(Relaxed),
+            temporary_bytes: self.files.bytes(),
             panics: self.threads.panics.load(Relaxed),
         }
     }

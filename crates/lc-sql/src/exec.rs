@@ -13,6 +13,7 @@ mod modify;
 mod rows;
 mod scan;
 mod sort;
+mod spill;
 mod subplan;
 mod window;
 
@@ -25,7 +26,9 @@ use lc_sql_types::{Result, Value};
 
 pub(crate) use footprint::Footprint;
 pub(crate) use locked_rows::LockedRows;
-pub(crate) use rows::Rows;
+use rows::Rows;
+pub(crate) use spill::{Spool, StoredRows};
+pub use spill::{TemporaryFile, TemporaryFiles};
 
 use crate::context::Context;
 use crate::memory::Reservation;
@@ -107,7 +110,7 @@ enum State {
     Window(Box<window::State>),
     Sort(Box<sort::SortState>),
     Limit(sort::LimitState),
-    Distinct(Box<rows::RowSet>),
+    Distinct(Box<spill::SeenRows>),
     Combine(Box<combine::State>),
     Modify(Box<modify::State>),
 }
@@ -250,7 +253,7 @@ impl State {
             Step::System(scan) => state!(System).next(scan, starting, m),
             Step::Cte { id, args, slots, .. } => m.read_cte(*id, args, advance(state!(Position)), slots),
             Step::WorkTable { id, slots, .. } => {
-                Ok(m.vars.subplans[*id].work.load(advance(state!(Position)), slots, &mut m.vars.slots))
+                m.vars.subplans[*id].work.load(advance(state!(Position)), slots, &mut m.vars.slots)
             }
             Step::Functions(functions) => state!(Functions).next(functions, inputs, m),
             Step::Map(values) => Ok(inputs.next(0, m)? && m.assign(values.iter().map(|(slot, expr)| (slot, expr)))?),

@@ -42,6 +42,10 @@ impl Reservation {
         Reservation { pool: pool.clone(), used: 0, taken: 0 }
     }
 
+    pub fn used(&self) -> usize {
+        self.used
+    }
+
     #[inline]
     pub fn grow(&mut self, bytes: usize) -> Result<()> {
         if self.used + bytes > self.taken + FREE_BYTES {

@@ -1,9 +1,14 @@
 //! Aggregation by hashing. Groups are returned in the order in which they first appear.
+//!
+//! Once the groups fill their share of the memory, the rows of further groups are sorted by key, and aggregated afterwards.
+
+use std::cmp::Ordering;
 
 use lc_sql_types::{Accumulator, Body, Error, Result, Type, Value};
 
 use super::rows::RowSet;
-use super::sort::{compare, sorted};
+use super::sort::compare;
+use super::spill::{SeenRows, Sorter};
 use super::{Inputs, Machine, Rows};
 use crate::plan::Callee;
 use crate::plan::node::{Aggregate, AggregateCall};
@@ -52,33 +57,58 @@ impl Running {
 struct CallState {
     /// For a call without an order, each group's accumulator.
     running: Vec<Running>,
-    /// With `DISTINCT` or an order, the rows: the arguments, the sort keys and the group.
-    stored: RowSet,
-    /// The stored rows that have not been used yet, by group and keys, last first.
-    order: Vec<u32>,
+    /// With `DISTINCT`, the rows so far: the arguments, the sort keys and the group. Its key is the current row.
+    seen: SeenRows,
+    /// With an order, the same rows.
+    ordered: Sorter,
+}
+
+fn by_group(call: &AggregateCall) -> impl Fn(&[Value], &[Value]) -> Ordering + Copy {
+    let width = call.args.len();
+    move |a, b| a.last().cmp(&b.last()).then_with(|| compare(&call.order, &a[width..], &b[width..]))
 }
 
 impl CallState {
+    /// Computes the current row. False if the filter rejects it.
     #[inline]
-    fn add(&mut self, call: &AggregateCall, groups: &[usize], m: &mut Machine) -> Result<()> {
+    fn evaluate(&mut self, call: &AggregateCall, m: &mut Machine) -> Result<bool> {
         if !m.holds(call.filter.as_slice())? {
-            return Ok(());
+            return Ok(false);
         }
-        self.stored.set_key(call.args.iter().chain(call.order.iter().map(|key| &key.expr)), m)?;
-        for &group in groups {
-            if call.distinct || !call.order.is_empty() {
-                self.stored.key.push(Value::Int(group as i64));
-                let is_new = if call.distinct {
-                    self.stored.insert(m)?.1
-                } else {
-                    self.stored.rows.push(&self.stored.key, &[], m).map(|()| true)?
-                };
-                self.stored.key.pop();
-                if !is_new || !call.order.is_empty() {
-                    continue;
-                }
+        self.seen.recent.set_key(call.args.iter().chain(call.order.iter().map(|key| &key.expr)), m).map(|()| true)
+    }
+
+    /// Adds the current row to a group.
+    #[inline]
+    fn add(&mut self, call: &AggregateCall, group: usize, m: &mut Machine) -> Result<()> {
+        if call.distinct || !call.order.is_empty() {
+            self.seen.recent.key.push(Value::Int(group as i64));
+            let is_new = !call.distinct || self.seen.insert(m)?.1;
+            if is_new && !call.order.is_empty() {
+                self.ordered.push(&self.seen.recent.key, &[], by_group(call), m)?;
             }
-            self.running[group].add(&call.callee, call.result, &self.stored.key, m)?;
+            self.seen.recent.key.pop();
+            if !is_new || !call.order.is_empty() {
+                return Ok(());
+            }
+        }
+        self.running[group].add(&call.callee, call.result, &self.seen.recent.key, m)
+    }
+
+    fn visit_ordered(
+        &mut self,
+        call: &AggregateCall,
+        group: usize,
+        m: &mut Machine,
+        mut visit: impl FnMut(&[Value], &mut Machine) -> Result<()>,
+    ) -> Result<()> {
+        if group == 0 {
+            self.ordered.finish(by_group(call), m)?;
+        }
+        while let Some(row) = self.ordered.current().filter(|row| row.last() == Some(&Value::Int(group as i64))) {
+            m.tick()?;
+            visit(&row[..call.args.len()], m)?;
+            self.ordered.advance(by_group(call))?;
         }
         Ok(())
     }
@@ -87,18 +117,12 @@ impl CallState {
         if call.order.is_empty() {
             return self.running[group].value(&call.callee, call.result, m);
         }
-        let (stored, width) = (&self.stored.rows, call.args.len());
-        if group == 0 {
-            self.order = sorted(stored, m, |a, b| {
-                a.last().cmp(&b.last()).then_with(|| compare(&call.order, &a[width..], &b[width..]))
-            })?;
-            self.order.reverse();
-        }
-        let is_own = |row: &mut u32| stored.get(*row as usize).last() == Some(&Value::Int(group as i64));
-        let rows = std::iter::from_fn(|| self.order.pop_if(is_own)).map(|row| &stored.get(row as usize)[..width]);
         if let Body::OrderedSet(body) = call.callee.function.body {
-            let (values, mut direct): (Vec<_>, _) =
-                (rows.filter_map(|args| args[0].non_null()).cloned().collect(), Vec::new());
+            let (mut values, mut direct, mut memory) = (Vec::new(), Vec::new(), m.cx.reserve());
+            self.visit_ordered(call, group, m, |args, _| {
+                values.extend(args[0].non_null().cloned());
+                memory.grow(args[0].memory_bytes())
+            })?;
             m.eval_into(&call.direct, &mut direct)?;
             return if direct.iter().any(Value::is_null) {
                 Ok(Value::Null)
@@ -107,10 +131,7 @@ impl CallState {
             };
         }
         let mut running = Running::new(&call.callee, m)?;
-        for args in rows {
-            m.tick()?;
-            running.add(&call.callee, call.result, args, m)?;
-        }
+        self.visit_ordered(call, group, m, |args, m| running.add(&call.callee, call.result, args, m))?;
         let value = running.value(&call.callee, call.result, m);
         running.release(m);
         value
@@ -124,20 +145,38 @@ pub(super) struct State {
     dependents: Rows,
     calls: Vec<CallState>,
     position: usize,
+    /// Set once the memory has no space for further groups. Each row has a key as in `groups`, the dependents, and for
+    /// each call whether it counts, and its values.
+    deferred: Option<Box<Sorter>>,
+}
+
+/// The deferred groups that are aggregated at a time.
+const DEFERRED_GROUPS_MAX: usize = 256;
+
+fn by_key(aggregate: &Aggregate) -> impl Fn(&[Value], &[Value]) -> Ordering + Copy + use<> {
+    let width = key_width(aggregate);
+    move |a, b| a[..width].cmp(&b[..width])
+}
+
+fn key_width(aggregate: &Aggregate) -> usize {
+    aggregate.keys.len() + usize::from(aggregate.sets.is_some())
 }
 
 impl State {
     pub fn next(&mut self, aggregate: &Aggregate, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         if inputs.starting {
             self.clear(m);
+            self.deferred.take().iter_mut().for_each(|sorter| sorter.clear(m));
             self.calls.resize_with(aggregate.calls.len(), CallState::default);
             self.fill(aggregate, inputs, m)?;
         }
-        let group = self.position;
-        if group == self.groups.rows.len() {
+        if self.position == self.groups.rows.len() {
             self.clear(m);
-            return Ok(false);
+            if !self.fill_deferred(aggregate, m)? {
+                return Ok(false);
+            }
         }
+        let group = self.position;
         self.position += 1;
         let slots = aggregate
             .keys
@@ -159,69 +198,138 @@ impl State {
         self.groups.clear(m);
         self.dependents.clear(m);
         for call in &mut self.calls {
-            call.stored.clear(m);
+            call.seen.clear(m);
+            call.ordered.clear(m);
             std::mem::take(&mut call.running).into_iter().for_each(|running| running.release(m));
         }
     }
 
     fn fill(&mut self, aggregate: &Aggregate, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {
-        let (mut keys, mut groups) = (vec![Value::Null; aggregate.keys.len()], Vec::new());
-        let is_total = aggregate.keys.is_empty() && aggregate.sets.is_none();
+        let (mut keys, mut groups, mut others) = (vec![Value::Null; aggregate.keys.len()], Vec::new(), Vec::new());
+        let (is_total, mut bytes_before) = (key_width(aggregate) == 0, None);
         if is_total {
-            groups.push(self.group(aggregate, m)?);
+            groups.extend(self.group(aggregate, &mut others, m)?);
         }
         while inputs.next(0, m)? {
-            let exprs = aggregate.keys.iter().map(|(_, key)| key);
+            let (exprs, count) = (aggregate.keys.iter().map(|(_, key)| key), self.groups.rows.len());
             if let Some((_, sets)) = &aggregate.sets {
                 m.eval_into(exprs, &mut keys)?;
                 groups.clear();
                 for set in sets.iter().enumerate() {
-                    groups.push(self.group_in_set(aggregate, set, &keys, m)?);
+                    self.set_key_in_set(set, &keys, m)?;
+                    groups.extend(self.group(aggregate, &mut others, m)?);
                 }
             } else if !is_total {
                 self.groups.set_key(exprs, m)?;
                 groups.clear();
-                groups.push(self.group(aggregate, m)?);
+                groups.extend(self.group(aggregate, &mut others, m)?);
             }
-            for ((_, call), state) in aggregate.calls.iter().zip(&mut self.calls) {
-                state.add(call, &groups, m)?;
+            self.add(aggregate, &groups, &mut others, m)?;
+            if self.groups.rows.len() > count {
+                // The inputs have taken most of their memory before their first row.
+                let used = m.memory().used();
+                let bytes = used.saturating_sub(*bytes_before.get_or_insert(used));
+                self.deferred = m.should_spill(bytes).then(Box::default);
             }
         }
         // A set without keys has its group even without rows.
-        let mut totals = aggregate.sets.iter().flat_map(|(_, sets)| sets).enumerate().filter(|(_, set)| set.is_empty());
-        totals.try_for_each(|set| self.group_in_set(aggregate, set, &keys, m).map(drop))
+        for set in aggregate.sets.iter().flat_map(|(_, sets)| sets).enumerate().filter(|(_, set)| set.is_empty()) {
+            self.set_key_in_set(set, &keys, m)?;
+            self.group(aggregate, &mut others, m)?;
+        }
+        self.deferred.as_mut().map_or(Ok(()), |sorter| sorter.finish(by_key(aggregate), m))
     }
 
-    fn group_in_set(
+    /// Adds the input's row to these groups, and defers it for the `others`, which begin with their keys and dependents.
+    #[inline]
+    fn add(
         &mut self,
         aggregate: &Aggregate,
-        (number, set): (usize, &Vec<usize>),
-        keys: &[Value],
+        groups: &[usize],
+        others: &mut Vec<Vec<Value>>,
         m: &mut Machine,
-    ) -> Result<usize> {
-        m.tick()?;
+    ) -> Result<()> {
+        for ((_, call), state) in aggregate.calls.iter().zip(&mut self.calls) {
+            let counts = state.evaluate(call, m)?;
+            groups.iter().filter(|_| counts).try_for_each(|group| state.add(call, *group, m))?;
+            for row in others.iter_mut() {
+                let values =
+                    state.seen.recent.key.iter().filter(|_| counts).cloned().chain(std::iter::repeat(Value::Null));
+                row.extend([Value::Bool(counts)].into_iter().chain(values.take(call.args.len() + call.order.len())));
+            }
+        }
+        let Some(sorter) = &mut self.deferred else { return Ok(()) };
+        others.drain(..).try_for_each(|row| sorter.push(&row, &[], by_key(aggregate), m))
+    }
+
+    /// Aggregates the next deferred groups. False if there are none.
+    fn fill_deferred(&mut self, aggregate: &Aggregate, m: &mut Machine) -> Result<bool> {
+        let Some(mut sorter) = self.deferred.take() else { return Ok(false) };
+        // Clearing a large table would take longer than a batch.
+        self.groups = RowSet::default();
+        let bytes_before = m.memory().used();
+        while let Some(row) = sorter.current() {
+            m.tick()?;
+            let (key, rest) = row.split_at(key_width(aggregate));
+            let (dependents, mut rest) = rest.split_at(aggregate.dependents.len());
+            key.clone_into(&mut self.groups.key);
+            let bytes = m.memory().used().saturating_sub(bytes_before);
+            if (self.groups.rows.len() == DEFERRED_GROUPS_MAX || m.should_spill(bytes)) && self.groups.find().is_none()
+            {
+                self.deferred = Some(sorter);
+                return Ok(true);
+            }
+            let (group, is_new) = self.groups.insert(m)?;
+            if is_new {
+                self.begin_group(aggregate, dependents, m)?;
+            }
+            for ((_, call), state) in aggregate.calls.iter().zip(&mut self.calls) {
+                let own;
+                (own, rest) = rest.split_at(1 + call.args.len() + call.order.len());
+                if own[0].as_bool()? {
+                    own[1..].clone_into(&mut state.seen.recent.key);
+                    state.add(call, group, m)?;
+                }
+            }
+            sorter.advance(by_key(aggregate))?;
+        }
+        sorter.clear(m);
+        Ok(self.groups.rows.len() > 0)
+    }
+
+    fn set_key_in_set(&mut self, (number, set): (usize, &Vec<usize>), keys: &[Value], m: &mut Machine) -> Result<()> {
         self.groups.key.clear();
         self.groups.key.resize(keys.len(), Value::Null);
         set.iter().for_each(|key| self.groups.key[*key] = keys[*key].clone());
         self.groups.key.push(Value::Int(number as i64));
-        self.group(aggregate, m)
+        m.tick()
     }
 
-    /// Finds or creates the group of the current key.
+    /// Finds or creates the group of the current key, or else adds it to the `others`.
     #[inline]
-    fn group(&mut self, aggregate: &Aggregate, m: &mut Machine) -> Result<usize> {
-        let (group, is_new) = self.groups.insert(m)?;
-        if is_new {
-            if !aggregate.dependents.is_empty() {
-                self.groups.set_key(aggregate.dependents.iter().map(|(_, value)| value), m)?;
-                self.dependents.push(&self.groups.key, &[], m)?;
-            }
-            for ((_, call), state) in
-                aggregate.calls.iter().zip(&mut self.calls).filter(|((_, call), _)| call.order.is_empty())
-            {
-                state.running.push(Running::new(&call.callee, m)?);
-            }
+    fn group(&mut self, aggregate: &Aggregate, others: &mut Vec<Vec<Value>>, m: &mut Machine) -> Result<Option<usize>> {
+        if let Some(group) = self.groups.find() {
+            return Ok(Some(group));
         }
-        Ok(group)
+        let mut dependents = Vec::new();
+        m.eval_into(aggregate.dependents.iter().map(|(_, value)| value), &mut dependents)?;
+        if self.deferred.is_some() {
+            others.push([&self.groups.key[..], &dependents].concat());
+            return Ok(None);
+        }
+        let group = self.groups.insert(m)?.0;
+        self.begin_group(aggregate, &dependents, m).map(|()| Some(group))
+    }
+
+    fn begin_group(&mut self, aggregate: &Aggregate, dependents: &[Value], m: &mut Machine) -> Result<()> {
+        if !dependents.is_empty() {
+            self.dependents.push(dependents, &[], m)?;
+        }
+        for ((_, call), state) in
+            aggregate.calls.iter().zip(&mut self.calls).filter(|((_, call), _)| call.order.is_empty())
+        {
+            state.running.push(Running::new(&call.callee, m)?);
+        }
+        Ok(())
     }
 }

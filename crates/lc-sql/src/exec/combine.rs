@@ -5,17 +5,17 @@ use std::mem;
 use lc_sql_syntax::ast::SetOperator;
 use lc_sql_types::{Result, Value};
 
-use super::rows::RowSet;
-use super::{Inputs, Machine, Rows};
+use super::spill::SeenRows;
+use super::{Inputs, Machine, Spool};
 use crate::plan::Expr;
 use crate::plan::node::Combine;
 
-pub(super) fn next_distinct(seen: &mut RowSet, keys: &[Expr], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+pub(super) fn next_distinct(seen: &mut SeenRows, keys: &[Expr], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
     if inputs.starting {
         seen.clear(m);
     }
     while inputs.next(0, m)? {
-        seen.set_key(keys, m)?;
+        seen.recent.set_key(keys, m)?;
         if seen.insert(m)?.1 {
             return Ok(true);
         }
@@ -26,11 +26,11 @@ pub(super) fn next_distinct(seen: &mut RowSet, keys: &[Expr], inputs: &mut Input
 #[derive(Default)]
 pub(super) struct State {
     input: usize,
-    seen: RowSet,
+    seen: SeenRows,
     /// For `INTERSECT` and `EXCEPT`, the copies of each row in the second input that have not been paired yet.
-    counts: Vec<usize>,
+    counts: Vec<u32>,
     /// The rows of the current round of a recursion, and the number of rounds in all runs.
-    produced: Rows,
+    produced: Spool,
     rounds: i64,
 }
 
@@ -41,11 +41,11 @@ impl State {
         }
         loop {
             while inputs.next(self.input, m)? {
-                self.seen.set_key(&combine.sources[self.input], m)?;
+                self.seen.recent.set_key(&combine.sources[self.input], m)?;
                 if self.admits(combine, m)? {
-                    m.restore(&combine.slots, &self.seen.key);
+                    m.restore(&combine.slots, &self.seen.recent.key);
                     if combine.recursion.is_some() {
-                        self.produced.push(&self.seen.key, &[], m)?;
+                        self.produced.push(&self.seen.recent.key, &[], m)?;
                     }
                     return Ok(true);
                 }
@@ -70,10 +70,10 @@ impl State {
         self.counts.clear();
         self.produced.clear(m);
         while combine.op != SetOperator::Union && inputs.next(1, m)? {
-            self.seen.set_key(&combine.sources[1], m)?;
+            self.seen.recent.set_key(&combine.sources[1], m)?;
             match self.seen.insert(m)? {
                 (_, true) => self.counts.push(1),
-                (row, false) => self.counts[row] += usize::from(combine.all),
+                (row, false) => self.counts[row] += u32::from(combine.all),
             }
         }
         Ok(())
@@ -86,7 +86,7 @@ impl State {
             (SetOperator::Union | SetOperator::Except, false) => self.seen.insert(m)?.1,
             (op, _) => {
                 let partner =
-                    self.seen.find().filter(|row| self.counts[*row] > 0).inspect(|row| self.counts[*row] -= 1);
+                    self.seen.find()?.filter(|row| self.counts[*row] > 0).inspect(|row| self.counts[*row] -= 1);
                 partner.is_some() == (op == SetOperator::Intersect)
             }
         })

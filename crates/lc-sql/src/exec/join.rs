@@ -1,8 +1,9 @@
 //! Nested loops, and the hash table that makes one a hash join.
 
-use lc_sql_types::{Result, SqlState, Value};
+use lc_sql_types::{Result, SqlState, Value, error};
 
-use super::rows::RowSet;
+use super::rows::{RowSet, load};
+use super::spill::{Run, RunReader, Sorter, by_hash};
 use super::{Cursor, Inputs, Machine, Rows, State};
 use crate::plan::identical;
 use crate::plan::node::{Hash, Join, Step};
@@ -42,7 +43,7 @@ impl JoinState {
                 let mut table = if let State::Hash(table) = std::mem::take(state) { table } else { Box::default() };
                 cursors.resize_with(1, Cursor::default);
                 table.refresh(hash, &mut Inputs { nodes: &inputs.nodes[1].inputs, cursors, starting: true }, m)?;
-                table.matched = vec![false; table.rows.len()];
+                table.matched = vec![false; table.len()];
                 *state = State::Hash(table);
             }
         }
@@ -77,10 +78,10 @@ impl JoinState {
                     else {
                         return Ok(false);
                     };
-                    let position = from + table.matched[from..].iter().take_while(|matched| **matched).count();
-                    *self = JoinState::Unmatched(position + 1);
                     m.clear(&join.nullable[0]);
-                    return Ok(table.rows.load(position, &hash.saved, &mut m.vars.slots));
+                    let found = table.load_unmatched(from, hash, m)?;
+                    *self = JoinState::Unmatched(found.map_or(from, |position| position + 1));
+                    return Ok(found.is_some());
                 }
             }
         }
@@ -99,9 +100,87 @@ pub(super) struct HashState {
     stored_for: Option<Vec<Value>>,
     current: u32,
     runs: usize,
+    /// Takes the place of `rows` if they do not fit into memory.
+    spilled: Option<Box<Spilled>>,
+}
+
+/// Sorted by hash, so that a probe reads one block. Each row has its hash, its number, its keys and the saved slots.
+struct Spilled {
+    run: Run,
+    reader: RunReader,
+    row: Vec<Value>,
 }
 
 impl HashState {
+    fn len(&self) -> usize {
+        self.spilled.as_ref().map_or(self.rows.len(), |spilled| spilled.run.len)
+    }
+
+    /// Loads the first row without a match from a position on, and returns its position. Positions must ascend.
+    fn load_unmatched(&mut self, from: usize, hash: &Hash, m: &mut Machine) -> Result<Option<usize>> {
+        let Some(Spilled { run, reader, row }) = self.spilled.as_deref_mut() else {
+            let position = from + self.matched[from..].iter().take_while(|matched| **matched).count();
+            return Ok(self.rows.load(position, &hash.saved, &mut m.vars.slots).then_some(position));
+        };
+        if from == 0 {
+            *reader = RunReader::default();
+        }
+        for position in from..run.len {
+            m.tick()?;
+            row.clear();
+            if reader.next(run, row)? && !self.matched[row[1].as_int()? as usize] {
+                load(row, &hash.saved, &mut m.vars.slots);
+                return Ok(Some(position));
+            }
+        }
+        Ok(None)
+    }
+
+    fn next_spilled(&mut self, hash: &Hash, is_first: bool, m: &mut Machine) -> Result<bool> {
+        let Some(Spilled { run, reader, row }) = self.spilled.as_deref_mut() else { return Ok(false) };
+        let wanted = self.keys.hash_of(&self.keys.key);
+        if is_first {
+            reader.seek(run, wanted)?;
+        }
+        while reader.next_with(run, wanted, row)? {
+            if row[2..].starts_with(&self.keys.key) {
+                self.current = row[1].as_int()? as u32;
+                load(row, &hash.saved, &mut m.vars.slots);
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Moves the stored rows and the rest of the input to a file.
+    #[cold]
+    fn spill(&mut self, hash: &Hash, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {
+        let (mut sorter, mut row, mut count) = (Sorter::default(), Vec::new(), self.rows.len());
+        for (key, &(mut at, _)) in self.chains.iter().enumerate() {
+            let key = self.keys.rows.get(key);
+            while at != END {
+                row.splice(.., [Value::Int(self.keys.hash_of(key)), Value::Int(at.into())]);
+                row.extend(key.iter().chain(self.rows.get(at as usize)).cloned());
+                sorter.push(&row, &[], by_hash, m)?;
+                at = self.links[at as usize];
+            }
+        }
+        self.keys.clear(m);
+        self.rows.clear(m);
+        (self.chains, self.links) = Default::default();
+        while inputs.next(0, m)? {
+            self.keys.set_key(&hash.keys, m)?;
+            let number =
+                u32::try_from(count).map_err(|_| error!(PROGRAM_LIMIT_EXCEEDED, "a hash join has too many rows"))?;
+            row.splice(.., [Value::Int(self.keys.hash_of(&self.keys.key)), Value::Int(number.into())]);
+            row.append(&mut self.keys.key);
+            sorter.push(&row, &hash.saved, by_hash, m)?;
+            count += 1;
+        }
+        self.spilled = Some(Box::new(Spilled { run: sorter.into_searched_run(m)?, reader: RunReader::default(), row }));
+        Ok(())
+    }
+
     pub fn next(&mut self, hash: &Hash, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         if inputs.starting {
             self.runs += 1;
@@ -119,7 +198,7 @@ impl HashState {
                     outcome => outcome?,
                 }
             }
-            if self.stored_for.is_some() && self.rows.len() == 0 {
+            if self.stored_for.is_some() && self.len() == 0 {
                 return Ok(false);
             }
             self.keys.set_key(&hash.probes, m)?;
@@ -129,6 +208,8 @@ impl HashState {
         }
         if self.stored_for.is_none() {
             return self.filter(hash, inputs, m);
+        } else if self.spilled.is_some() {
+            return self.next_spilled(hash, inputs.starting, m);
         }
         self.current = if inputs.starting {
             self.keys.find().map_or(END, |key| self.chains[key].0)
@@ -177,6 +258,10 @@ impl HashState {
             match self.keys.insert(m)? {
                 (_, true) => self.chains.push((row, row)),
                 (key, false) => self.links[std::mem::replace(&mut self.chains[key].1, row) as usize] = row,
+            }
+            if m.should_spill(self.rows.bytes() + self.keys.rows.bytes()) {
+                self.spill(hash, inputs, m)?;
+                break;
             }
         }
         self.stored_for = Some(current);

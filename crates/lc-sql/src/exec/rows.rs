@@ -23,6 +23,11 @@ pub(crate) struct Rows {
 }
 
 impl Rows {
+    /// Their memory is not counted.
+    pub(super) fn of(rows: Vec<Vec<Value>>) -> Rows {
+        Rows { width: rows.first().map_or(0, Vec::len), len: rows.len(), values: rows.concat(), bytes: 0 }
+    }
+
     pub fn len(&self) -> usize {
         self.len
     }
@@ -54,10 +59,7 @@ impl Rows {
     #[inline]
     pub(super) fn load(&self, index: usize, saved: &[Slot], slots: &mut [Value]) -> bool {
         if index < self.len {
-            saved
-                .iter()
-                .zip(&self.get(index)[self.width - saved.len()..])
-                .for_each(|(slot, value)| slots[*slot] = value.clone());
+            load(self.get(index), saved, slots);
         }
         index < self.len
     }
@@ -72,9 +74,15 @@ impl Rows {
     }
 }
 
+/// Copies the last values of a row into slots.
+#[inline]
+pub(super) fn load(row: &[Value], saved: &[Slot], slots: &mut [Value]) {
+    saved.iter().zip(&row[row.len() - saved.len()..]).for_each(|(slot, value)| slots[*slot] = value.clone());
+}
+
 /// Distinct rows, numbered in the order of their insertion.
 #[derive(Default)]
-pub(super) struct RowSet {
+pub(crate) struct RowSet {
     pub rows: Rows,
     /// The row to find or insert.
     pub key: Vec<Value>,
@@ -93,6 +101,10 @@ impl RowSet {
         let found =
             self.table.find(self.hasher.hash_one(&self.key[..]), |index| self.rows.get(*index as usize) == self.key);
         found.map(|index| *index as usize)
+    }
+
+    pub fn hash_of(&self, row: &[Value]) -> i64 {
+        self.hasher.hash_one(row).cast_signed()
     }
 
     /// The number of the key, and whether it is new.

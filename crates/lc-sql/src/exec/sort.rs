@@ -4,6 +4,8 @@ use std::cmp::Ordering;
 
 use lc_sql_types::{Result, Value, bail};
 
+use super::rows::load;
+use super::spill::Sorter;
 use super::{Inputs, Machine, Rows};
 use crate::plan::Expr;
 use crate::plan::node::{Limit, Sort, SortKey};
@@ -40,8 +42,7 @@ pub(super) fn sorted(rows: &Rows, m: &Machine, compare: impl Fn(&[Value], &[Valu
 #[derive(Default)]
 pub(super) struct SortState {
     /// The keys, then the saved slots.
-    rows: Rows,
-    order: std::vec::IntoIter<u32>,
+    sorter: Sorter,
 }
 
 impl SortState {
@@ -49,11 +50,12 @@ impl SortState {
         if inputs.starting {
             self.fill(sort, inputs, m)?;
         }
-        let found = self.order.next().is_some_and(|row| self.rows.load(row as usize, &sort.saved, &mut m.vars.slots));
-        if !found {
-            self.rows.clear(m);
-        }
-        Ok(found)
+        let Some(row) = self.sorter.current() else {
+            self.sorter.clear(m);
+            return Ok(false);
+        };
+        load(row, &sort.saved, &mut m.vars.slots);
+        self.sorter.advance(|a: &[Value], b: &[Value]| compare(&sort.keys, a, b)).map(|()| true)
     }
 
     /// For a top-n, the buffer is cut back to the best n when it has twice as many. The n-th then rejects later rows.
@@ -63,24 +65,24 @@ impl SortState {
         let counts = key.iter().map(|count| if let Value::Int(count) = count { *count as usize } else { usize::MAX });
         let top = counts.reduce(usize::saturating_add).unwrap_or(usize::MAX).max(1);
         let (by_keys, mut is_cut) = (|a: &[Value], b: &[Value]| compare(&sort.keys, a, b), false);
-        self.rows.clear(m);
+        self.sorter.clear(m);
         while inputs.next(0, m)? {
             m.eval_into(sort.keys.iter().map(|key| &key.expr), &mut key)?;
-            if is_cut && by_keys(&key, self.rows.get(top - 1)).is_ge() {
+            if is_cut && !self.sorter.has_spilled() && by_keys(&key, self.sorter.rows.get(top - 1)).is_ge() {
                 continue;
             }
-            self.rows.push(&key, &sort.saved, m)?;
-            if self.rows.len() / 2 >= top.max(16) {
+            self.sorter.push(&key, &sort.saved, by_keys, m)?;
+            let rows = &mut self.sorter.rows;
+            if rows.len() / 2 >= top.max(16) {
                 let mut best = Rows::default();
-                sorted(&self.rows, m, by_keys)?[..top]
+                sorted(rows, m, by_keys)?[..top]
                     .iter()
-                    .try_for_each(|row| best.push(self.rows.get(*row as usize), &[], m))?;
-                self.rows.clear(m);
-                (self.rows, is_cut) = (best, true);
+                    .try_for_each(|row| best.push(rows.get(*row as usize), &[], m))?;
+                rows.clear(m);
+                (*rows, is_cut) = (best, true);
             }
         }
-        self.order = sorted(&self.rows, m, by_keys)?.into_iter();
-        Ok(())
+        self.sorter.finish(by_keys, m)
     }
 }
 

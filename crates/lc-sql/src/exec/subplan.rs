@@ -5,7 +5,7 @@ use std::mem;
 use lc_sql_types::{Result, Value, bail};
 use smallvec::SmallVec;
 
-use super::{Cursor, Machine, Rows};
+use super::{Cursor, Machine, Spool};
 use crate::plan::node::Usage;
 use crate::plan::{Expr, Slot, identical};
 
@@ -15,9 +15,9 @@ pub(crate) struct State {
     /// The result of a subquery.
     value: Value,
     /// The rows of a CTE so far.
-    rows: Rows,
+    rows: Spool,
     /// The rows of the previous round of a recursive CTE.
-    pub(super) work: Rows,
+    pub(super) work: Spool,
 }
 
 impl Machine<'_, '_> {
@@ -31,12 +31,12 @@ impl Machine<'_, '_> {
         }
         if is_new {
             self.vars.subplans[id].cursor.restart();
-            self.with_rows(id, Rows::clear);
+            self.with_rows(id, Spool::clear);
         }
         Ok(is_new)
     }
 
-    fn with_rows<T>(&mut self, id: usize, change: impl FnOnce(&mut Rows, &mut Self) -> T) -> T {
+    fn with_rows<T>(&mut self, id: usize, change: impl FnOnce(&mut Spool, &mut Self) -> T) -> T {
         let mut rows = mem::take(&mut self.vars.subplans[id].rows);
         let result = change(&mut rows, self);
         self.vars.subplans[id].rows = rows;
@@ -80,7 +80,7 @@ impl Machine<'_, '_> {
             self.assign(slots.iter().zip(&self.subplans[id].outputs))?;
             return self.with_rows(id, |rows, m| rows.push(&[], slots, m)).map(|()| true);
         }
-        Ok(self.vars.subplans[id].rows.load(position, slots, &mut self.vars.slots))
+        self.vars.subplans[id].rows.load(position, slots, &mut self.vars.slots)
     }
 
     /// Completes the CTEs that change rows.

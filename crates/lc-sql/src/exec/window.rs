@@ -3,19 +3,22 @@
 use std::ops::Range;
 
 use lc_sql_syntax::ast::{FrameExclusion, FrameUnit};
-use lc_sql_types::{Numeric, Result, SqlState, Value, bail};
+use lc_sql_types::{Error, Numeric, Result, SqlState, Value, bail};
 
 use super::aggregate::Running;
-use super::{Inputs, Machine, Rows};
+use super::{Inputs, Machine, Spool};
 use crate::plan::node::{Edge, Frame, Window, WindowCall, WindowFunction};
 use crate::plan::{Callee, Expr};
 
 #[derive(Default)]
 pub(super) struct State {
     /// The partition keys, the sort keys and the saved slots. The first row of the next partition may follow.
-    rows: Rows,
+    rows: Spool,
     /// The first row of each group of peers, then the length of the partition.
-    peers: Vec<usize>,
+    peers: Spool,
+    len: usize,
+    /// The rows of the current group.
+    own_peers: Range<usize>,
     row: usize,
     group: usize,
     calls: Vec<CallState>,
@@ -24,7 +27,7 @@ pub(super) struct State {
 #[derive(Default)]
 struct CallState {
     /// For each row, the arguments and the result of the filter.
-    args: Rows,
+    args: Spool,
     /// An aggregate over some rows, and its value.
     running: Option<(Running, Range<usize>, Option<Value>)>,
 }
@@ -32,8 +35,9 @@ struct CallState {
 /// The current row within its partition.
 struct Place<'a> {
     window: &'a Window,
-    rows: &'a Rows,
-    peers: &'a [usize],
+    rows: &'a Spool,
+    peers: &'a Spool,
+    own_peers: Range<usize>,
     len: usize,
     row: usize,
     group: usize,
@@ -42,16 +46,20 @@ struct Place<'a> {
 impl State {
     pub fn next(&mut self, window: &Window, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         self.row += 1;
-        if (inputs.starting || Some(&self.row) == self.peers.last()) && !self.next_partition(window, inputs, m)? {
+        if (inputs.starting || self.row == self.len) && !self.next_partition(window, inputs, m)? {
             return Ok(false);
         }
-        self.group += usize::from(self.row == self.peers[self.group + 1]);
-        self.rows.load(self.row, &window.saved, &mut m.vars.slots);
+        if self.row == self.own_peers.end {
+            self.group += usize::from(self.row > 0);
+            self.own_peers = self.row..first_row(&self.peers, self.group + 1)?;
+        }
+        self.rows.load(self.row, &window.saved, &mut m.vars.slots)?;
         let place = Place {
             window,
             rows: &self.rows,
             peers: &self.peers,
-            len: self.peers[self.peers.len() - 1],
+            own_peers: self.own_peers.clone(),
+            len: self.len,
             row: self.row,
             group: self.group,
         };
@@ -66,23 +74,24 @@ impl State {
         let mut has_row = if inputs.starting {
             inputs.next(0, m)?
         } else {
-            self.rows.load(self.row, &window.saved, &mut m.vars.slots)
+            self.rows.load(self.row, &window.saved, &mut m.vars.slots)?
         };
         self.rows.clear(m);
-        self.peers.clear();
+        self.peers.clear(m);
         self.calls.resize_with(window.calls.len(), CallState::default);
         for call in &mut self.calls {
             call.args.clear(m);
             call.running.take().into_iter().for_each(|(running, ..)| running.release(m));
         }
-        let (mut values, mut len) = (Vec::new(), 0);
+        let (mut values, mut previous, mut len) = (Vec::new(), Vec::new(), 0);
         while has_row {
             m.eval_into(window.partition.iter().chain(window.order.iter().map(|key| &key.expr)), &mut values)?;
             self.rows.push(&values, &window.saved, m)?;
-            if !self.rows.get(0).starts_with(&values[..window.partition.len()]) {
+            if len > 0 && !previous.starts_with(&values[..window.partition.len()]) {
                 break;
-            } else if len == 0 || !self.rows.get(len - 1).starts_with(&values) {
-                self.peers.push(len);
+            } else if len == 0 || previous != values {
+                self.peers.push(&[Value::Int(len as i64)], &[], m)?;
+                std::mem::swap(&mut previous, &mut values);
             }
             for ((_, call), state) in window.calls.iter().zip(&mut self.calls) {
                 let counts = m.holds(call.filter.as_slice())?;
@@ -94,10 +103,14 @@ impl State {
             }
             (len, has_row) = (len + 1, inputs.next(0, m)?);
         }
-        self.peers.push(len);
-        (self.row, self.group) = (0, 0);
+        self.peers.push(&[Value::Int(len as i64)], &[], m)?;
+        (self.row, self.group, self.len, self.own_peers) = (0, 0, len, 0..0);
         Ok(len > 0)
     }
+}
+
+fn first_row(peers: &Spool, group: usize) -> Result<usize> {
+    Ok(peers.with(group, |row| row[0].as_int())?? as usize)
 }
 
 fn is_nan(value: &Value) -> bool {
@@ -141,7 +154,7 @@ impl Place<'_> {
         Ok(if frame.unit == FrameUnit::Rows {
             moved(self.row, self.len)
         } else {
-            self.peers[moved(self.group, self.peers.len() - 1)]
+            first_row(self.peers, moved(self.group, self.peers.len() - 1))?
         })
     }
 
@@ -156,17 +169,31 @@ impl Place<'_> {
             outcome => Some(outcome?),
         };
         let order = self.window.order[0].order;
-        let key_of = |row: usize| &self.rows.get(row)[self.window.partition.len()];
+        let key_of = |row: usize| self.rows.with(row, |row| row[self.window.partition.len()].clone());
         // Infinity minus infinity: every number is within that distance.
-        let spans_all = target.as_ref().is_some_and(is_nan) && !is_nan(key_of(self.row));
-        let is_before = |first: &usize| match (key_of(*first), &target) {
+        let spans_all = target.as_ref().is_some_and(is_nan) && !is_nan(&key_of(self.row)?);
+        let is_before = |key: &Value| match (key, &target) {
             (key, Some(_)) if spans_all && !key.is_null() && !is_nan(key) => end == 1,
             (key, Some(_)) if spans_all && is_nan(key) => order.descending,
             (key, Some(target)) => order.compare(key, target).is_lt() || end == 1 && key == target,
             (Value::Null, None) => order.nulls_first,
             (_, None) => !preceding,
         };
-        Ok(self.peers[self.peers[..self.peers.len() - 1].partition_point(is_before)])
+        // The search begins at the current group and doubles its steps, because distant rows may be in a file.
+        let is_group_before = |group: usize| Ok::<_, Error>(is_before(&key_of(first_row(self.peers, group)?)?));
+        let (mut low, mut high, mut probe, mut step) = (0, self.peers.len() - 1, self.group, 1);
+        while low < high {
+            let next = if is_group_before(probe)? {
+                low = probe + 1;
+                probe + step
+            } else {
+                high = probe;
+                probe.wrapping_sub(step)
+            };
+            (probe, step) =
+                if step > 0 && (low..high).contains(&next) { (next, step * 2) } else { (low.midpoint(high), 0) };
+        }
+        first_row(self.peers, low)
     }
 
     /// The rows of the frame: those before the excluded ones, the current row if it stays, and those after them.
@@ -176,7 +203,7 @@ impl Place<'_> {
         let excluded = match frame.exclusion {
             FrameExclusion::NoOthers => end..end,
             FrameExclusion::CurrentRow => self.row..self.row + 1,
-            FrameExclusion::Group | FrameExclusion::Ties => self.peers[self.group]..self.peers[self.group + 1],
+            FrameExclusion::Group | FrameExclusion::Ties => self.own_peers.clone(),
         };
         let kept = self.row..self.row + usize::from(frame.exclusion == FrameExclusion::Ties);
         Ok([start..excluded.start, kept, excluded.end..end]
@@ -193,32 +220,38 @@ impl Place<'_> {
 impl CallState {
     fn value(&mut self, call: &WindowCall, place: &Place, m: &mut Machine) -> Result<Value> {
         let ordinal = |index: usize| Value::Int(index as i64 + 1);
-        let (args, at) = (self.args.get(place.row), |row: usize| self.args.get(row)[0].clone());
+        let argument = |at: usize| self.args.with(place.row, |args| args.get(at).cloned());
+        let at = |row: usize| self.args.with(row, |args| args[0].clone());
         Ok(match &call.function {
             WindowFunction::RowNumber => ordinal(place.row),
-            WindowFunction::Rank => ordinal(place.peers[place.group]),
+            WindowFunction::Rank => ordinal(place.own_peers.start),
             WindowFunction::DenseRank => ordinal(place.group),
-            WindowFunction::PercentRank => {
-                Value::Float(place.peers[place.group] as f64 / (place.len - 1).max(1) as f64)
-            }
-            WindowFunction::CumeDist => Value::Float(place.peers[place.group + 1] as f64 / place.len as f64),
-            WindowFunction::Ntile => match at(0) {
+            WindowFunction::PercentRank => Value::Float(place.own_peers.start as f64 / (place.len - 1).max(1) as f64),
+            WindowFunction::CumeDist => Value::Float(place.own_peers.end as f64 / place.len as f64),
+            WindowFunction::Ntile => match at(0)? {
                 Value::Int(buckets @ 1..) => ordinal(place.bucket(buckets as usize)),
                 Value::Null => Value::Null,
                 _ => bail!(INVALID_ARGUMENT_FOR_NTILE, "argument of ntile must be greater than zero"),
             },
             WindowFunction::Lag | WindowFunction::Lead => {
-                let &Value::Int(steps) = args.get(1).unwrap_or(&Value::Int(1)) else { return Ok(Value::Null) };
+                let Value::Int(steps) = argument(1)?.unwrap_or(Value::Int(1)) else { return Ok(Value::Null) };
                 let row = place
                     .row
                     .checked_add_signed(if call.function == WindowFunction::Lag { -steps } else { steps } as isize);
-                row.filter(|row| *row < place.len).map(at).or_else(|| args.get(2).cloned()).into()
+                row.filter(|row| *row < place.len).map_or_else(|| argument(2).map(Value::from), at)?
             }
-            WindowFunction::LastValue => place.frame(&call.frame, m)?.into_iter().flatten().next_back().map(at).into(),
-            WindowFunction::FirstValue | WindowFunction::NthValue => match *args.get(1).unwrap_or(&Value::Int(1)) {
-                Value::Int(number @ 1..) => {
-                    place.frame(&call.frame, m)?.into_iter().flatten().nth(number as usize - 1).map(at).into()
-                }
+            WindowFunction::LastValue => {
+                place.frame(&call.frame, m)?.into_iter().flatten().next_back().map(at).transpose()?.into()
+            }
+            WindowFunction::FirstValue | WindowFunction::NthValue => match argument(1)?.unwrap_or(Value::Int(1)) {
+                Value::Int(number @ 1..) => place
+                    .frame(&call.frame, m)?
+                    .into_iter()
+                    .flatten()
+                    .nth(number as usize - 1)
+                    .map(at)
+                    .transpose()?
+                    .into(),
                 Value::Null => Value::Null,
                 _ => bail!(INVALID_ARGUMENT_FOR_NTH_VALUE, "argument of nth_value must be greater than zero"),
             },
@@ -246,11 +279,12 @@ impl CallState {
         };
         for row in (covered.end..first.end).chain(second).chain(third) {
             m.tick()?;
-            let (args, filter) = self.args.get(row).split_at(call.args.len());
-            if !matches!(filter, [Value::Bool(false)]) {
-                running.add(callee, call.result, args, m)?;
-                *value = None;
-            }
+            let mut add = |row: &[Value]| match row.split_at(call.args.len()) {
+                (_, [Value::Bool(false)]) => Ok(()),
+                (args, _) => running.add(callee, call.result, args, m).map(|()| *value = None),
+            };
+            // A call without arguments and filter has no stored rows.
+            if self.args.len() == 0 { add(&[])? } else { self.args.with(row, add)?? }
         }
         *covered = first;
         match value {

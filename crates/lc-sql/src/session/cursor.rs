@@ -12,7 +12,7 @@ use lc_sql_types::{Error, Result, VALUE_BYTES_MAX, Value, bail, error};
 use super::portal::{Portal, Stage};
 use super::{Formats, Outcome, Output, Parsed, Scope, Session};
 use crate::context::Context;
-use crate::memory::Reservation;
+use crate::exec::StoredRows;
 use crate::statement::{Execution, Plan};
 
 /// The most that a cursor without `SCROLL` keeps in order to go back. Most are read once, from a large table.
@@ -25,10 +25,8 @@ pub(super) struct Cursor {
     execution: Option<Execution>,
     scope: Scope,
     /// The rows after the first `skipped` that have been computed.
-    stored: Vec<Vec<Value>>,
+    stored: StoredRows,
     skipped: i64,
-    memory: Option<Reservation>,
-    passed_bytes: usize,
     /// The number of the current row: 0 before the first, and the row count + 1 after the last.
     position: i64,
     is_scrollable: bool,
@@ -42,7 +40,8 @@ impl Cursor {
     }
 
     /// Rows that need no schema to be printed.
-    pub fn of_rows(stored: Vec<Vec<Value>>) -> Box<Cursor> {
+    pub fn of_rows(rows: Vec<Vec<Value>>) -> Box<Cursor> {
+        let stored = StoredRows::of(rows);
         Box::new(Cursor { stored, ..Cursor::empty(Scope { snapshot: Snapshot::latest(), schema: Arc::default() }) })
     }
 
@@ -50,10 +49,8 @@ impl Cursor {
         Cursor {
             execution: None,
             scope,
-            stored: Vec::new(),
+            stored: StoredRows::default(),
             skipped: 0,
-            memory: None,
-            passed_bytes: 0,
             position: 0,
             is_scrollable: false,
             changed_rows: 0,
@@ -68,10 +65,8 @@ impl Cursor {
 
     fn store_rest(&mut self, cx: &mut Context) -> Result<()> {
         if let Some(execution) = &mut self.execution {
-            let memory = self.memory.get_or_insert_with(|| cx.reserve());
             while let Some(row) = execution.next(cx)? {
-                memory.grow(stored_bytes(row))?;
-                self.stored.push(row.to_vec());
+                self.stored.push(cx, row)?;
             }
             self.end_execution();
         }
@@ -93,28 +88,26 @@ impl Cursor {
             execution.lock_ahead(cx, distance as usize)?;
         }
         for count in 0..distance.unsigned_abs() {
-            let is_ahead = distance > 0 && self.position == self.skipped + self.stored.len() as i64;
+            let is_ahead = distance > 0 && self.position == self.skipped + self.stored.rows.len() as i64;
             if let Some(execution) = self.execution.as_mut().filter(|_| is_ahead) {
                 if let Some(row) = execution.next(cx)? {
                     self.position += 1;
-                    if self.is_scrollable {
-                        self.passed_bytes += stored_bytes(row);
-                        self.is_scrollable = self.passed_bytes <= PASSED_BYTES_MAX
-                            && self.memory.get_or_insert_with(|| cx.reserve()).grow(stored_bytes(row)).is_ok();
-                    }
-                    if self.is_scrollable {
-                        self.stored.push(row.to_vec());
-                    } else {
-                        (self.skipped, self.stored, self.memory) = (self.position, Vec::new(), None);
+                    self.is_scrollable = self.is_scrollable
+                        && self.stored.push(cx, row).is_ok()
+                        && self.stored.rows.bytes() <= PASSED_BYTES_MAX;
+                    if !self.is_scrollable && (std::mem::replace(&mut self.skipped, self.position) == 0) {
+                        self.stored = StoredRows::default();
                     }
                     visit(cx, row)?;
                     continue;
                 }
                 self.end_execution();
             }
-            self.position = (self.position + distance.signum()).clamp(0, self.skipped + self.stored.len() as i64 + 1);
-            match usize::try_from(self.position - self.skipped - 1).ok().and_then(|index| self.stored.get(index)) {
-                Some(row) => visit(cx, row)?,
+            self.position =
+                (self.position + distance.signum()).clamp(0, self.skipped + self.stored.rows.len() as i64 + 1);
+            match usize::try_from(self.position - self.skipped - 1).ok().filter(|index| *index < self.stored.rows.len())
+            {
+                Some(index) => visit(cx, self.stored.rows.get(index)?)?,
                 None => return Ok(count),
             }
         }
@@ -129,7 +122,7 @@ impl Cursor {
             Forward(count) => return (0, count),
             Backward(count) => return (0, -count),
             Absolute(..0) if !self.is_scrollable => -1,
-            Absolute(number @ ..0) => (self.stored.len() as i64 + 1 - self.position).saturating_add(number),
+            Absolute(number @ ..0) => (self.stored.rows.len() as i64 + 1 - self.position).saturating_add(number),
             Absolute(number) => number - self.position,
             Relative(offset) => offset,
         };
@@ -223,10 +216,6 @@ impl Session {
         }
         Ok(())
     }
-}
-
-fn stored_bytes(row: &[Value]) -> usize {
-    size_of::<Vec<Value>>() + row.iter().map(Value::memory_bytes).sum::<usize>()
 }
 
 pub(super) fn missing(name: &str) -> Error {

@@ -146,6 +146,10 @@ impl State {
         &self.engine.memory
     }
 
+    pub fn files(&self) -> Option<&dyn crate::TemporaryFiles> {
+        self.engine.files.as_deref()
+    }
+
     /// Monotonic time.
     pub fn now(&self) -> Duration {
         self.process.now()

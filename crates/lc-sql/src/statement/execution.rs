@@ -11,7 +11,7 @@ use super::{Command, Plan};
 use crate::access;
 use crate::context::Context;
 use crate::ddl::is_temporary;
-use crate::exec::{Cursor, Footprint, Machine, Rows, Variables};
+use crate::exec::{Cursor, Footprint, Machine, Spool, Variables};
 use crate::schema::Oid;
 use crate::table::{
     Attempt, batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
@@ -30,7 +30,7 @@ pub(crate) struct Execution {
     cursor: Cursor,
     row: Vec<Value>,
     /// The rows that `start` has computed, and the number of those returned.
-    held: Rows,
+    held: Spool,
     returned: usize,
     is_complete: bool,
     /// Set if rows are locked only as they are fetched.
@@ -111,7 +111,7 @@ impl Execution {
     fn parts<'a, 'c>(
         &'a mut self,
         cx: &'a mut Context<'c>,
-    ) -> (&'a Plan, &'a mut Cursor, &'a mut Rows, Machine<'a, 'c>) {
+    ) -> (&'a Plan, &'a mut Cursor, &'a mut Spool, Machine<'a, 'c>) {
         let Execution { plan, snapshot, vars, cursor, held, .. } = self;
         (plan, cursor, held, Machine { cx, snapshot, subplans: &plan.program.subplans, vars, row: &[] })
     }
@@ -133,7 +133,7 @@ impl Execution {
         Ok(())
     }
 
-    fn hold_rows(&mut self, cx: &mut Context, wants_more: impl Fn(&Rows) -> bool) -> Result<()> {
+    fn hold_rows(&mut self, cx: &mut Context, wants_more: impl Fn(&Spool) -> bool) -> Result<()> {
         let mut row = Vec::new();
         while wants_more(&self.held) && self.compute(cx, &mut row)? {
             let (plan, _, held, m) = &mut self.parts(cx);
@@ -163,7 +163,7 @@ impl Execution {
         }
         if self.returned < self.held.len() {
             self.returned += 1;
-            return Ok(Some(self.held.get(self.returned - 1)));
+            return self.held.get(self.returned - 1).map(Some);
         }
         let mut row = std::mem::take(&mut self.row);
         let is_found = self.compute(cx, &mut row)?;

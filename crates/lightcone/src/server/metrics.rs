@@ -49,6 +49,7 @@ const OF_SERVER: &[Metric] = &[
     SQL_PANICS,
     SQL_ERRORS,
     SQL_SLOW,
+    SQL_TEMPORARY,
     SQL_LOCK_WAITS,
     SQL_LOCK_WAIT,
     SQL_TRANSACTION_AGE,
@@ -131,6 +132,9 @@ pub const SQL_FORWARDED: Metric =
         .of_clients();
 pub const SQL_PANICS: Metric =
     counter("lightcone_sql_panics_total", "SQL sessions that a bug has ended. The log has the details.").of_clients();
+pub const SQL_TEMPORARY: Metric =
+    gauge("lightcone_sql_temporary_bytes", "The size of the files into which SQL statements have spilled.")
+        .of_clients();
 pub const SQL_ERRORS: Metric = counter(
     "lightcone_sql_errors_total",
     "Failed SQL statements by `class`, the first two characters of the SQLSTATE.",

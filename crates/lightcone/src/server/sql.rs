@@ -11,7 +11,7 @@ use lc_watch::SqlDatabase;
 
 use super::metrics::{
     SQL_ERRORS, SQL_FORWARDED, SQL_LOCK_WAIT, SQL_LOCK_WAITS, SQL_PANICS, SQL_REFUSED, SQL_SESSIONS, SQL_SLOW,
-    SQL_TRANSACTION_AGE,
+    SQL_TEMPORARY, SQL_TRANSACTION_AGE,
 };
 use crate::Error;
 
@@ -42,7 +42,8 @@ pub async fn answer(server: &Arc<SqlServer>, request: SqlRequest) -> Result<serd
 }
 
 pub fn samples(server: &SqlServer) -> Vec<Sample> {
-    let Counts { client_sessions, forwarded_sessions, refused, forwarded_requests, panics } = server.counts();
+    let Counts { client_sessions, forwarded_sessions, refused, forwarded_requests, panics, temporary_bytes } =
+        server.counts();
     let (errors, slow) = server.problem_counts();
     let mut samples = vec![
         SQL_SESSIONS.sample(&[("origin", "client")], client_sessions as f64),
@@ -50,6 +51,7 @@ pub fn samples(server: &SqlServer) -> Vec<Sample> {
         SQL_REFUSED.sample(&[], refused as f64),
         SQL_FORWARDED.sample(&[], forwarded_requests as f64),
         SQL_PANICS.sample(&[], panics as f64),
+        SQL_TEMPORARY.sample(&[], temporary_bytes as f64),
         SQL_SLOW.sample(&[], slow as f64),
     ];
     samples.extend(errors.iter().map(|(class, count)| SQL_ERRORS.sample(&[("class", class)], *count as f64)));

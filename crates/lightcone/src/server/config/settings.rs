@@ -1179,7 +1179,15 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1 << 20, 1 << 40),
         absent: Absent::Memory("an eighth of the node's memory, from 64 MiB to 4 GiB"),
         example: "268435456",
-        text: "Total memory for the sorts, joins and stored rows of running statements. A statement that would exceed it fails with the error 53200.",
+        text: "Total memory for the sorts, joins and stored rows of running statements. Rows that do not fit go to temporary files. A statement that still exceeds it fails with the error 53200.",
+    },
+    Setting {
+        section: "sql",
+        name: "temporary_bytes_max",
+        kind: Kind::Whole(0, 1 << 50),
+        absent: Absent::Default("68719476736"),
+        example: "10737418240",
+        text: "Total size of the temporary files of running statements. A statement that would exceed it fails with the error 53400. The files also leave twice `storage.disk_reserve_bytes` free (53100).",
     },
     Setting {
         section: "sql",

@@ -15,6 +15,7 @@ pub(super) fn sql(
         listen,
         connections_max: sql.whole("connections_max")? as usize,
         memory_bytes_max: sql.whole_if_any("memory_bytes_max")?.unwrap_or(memory.sql_bytes_max()) as usize,
+        temporary_bytes_max: sql.whole("temporary_bytes_max")?,
         has_admin_token: http.token.is_some(),
         slow_statement: time_out(sql, "slow_statement_ms")?,
         keepalive: time_out(sql, "keepalive_ms")?,

@@ -48,6 +48,18 @@ impl LockName {
         LockName::Key(storage, SmallVec::from_slice(key))
     }
 
+    /// A lock that the transactions hold which have an object locked at the time of its request, except to read it.
+    pub(crate) fn holders_of(partition: Partition, oid: u32) -> LockName {
+        LockName::key(StorageId::STATE.in_partition(partition), &[&[HOLDERS][..], &oid.to_be_bytes()].concat())
+    }
+
+    /// The reverse of [`LockName::holders_of`].
+    pub fn awaited_object(&self) -> Option<u32> {
+        let LockName::Key(id, key) = self else { return None };
+        let oid = key.strip_prefix(&[HOLDERS]).filter(|_| id.base() == StorageId::STATE)?;
+        oid.try_into().ok().map(u32::from_be_bytes)
+    }
+
     /// The partition in which it is locked, unless the request names one.
     pub(crate) fn partition(&self) -> Partition {
         if let LockName::Key(storage, _) = self { storage.partition() } else { Partition::MAIN }
@@ -200,12 +212,17 @@ pub(crate) struct LockTable {
     wait_count: u64,
     /// The transactions whose entry is applied. They keep their locks until it is committed, but block nobody.
     applied: BTreeSet<Owner>,
+    /// The names from [`LockName::holders_of`] that exist.
+    awaited_objects: Vec<LockName>,
     memory_bytes: usize,
 }
 
 impl LockTable {
     /// Grants a lock if it is free.
     pub(crate) fn request(&mut self, name: &LockName, claim: Claim) -> Requested {
+        if let Some(oid) = name.awaited_object() {
+            self.copy_holders(oid, name);
+        }
         let Some(lock) = self.locks.get_mut(name) else {
             self.memory_bytes += name.memory_bytes();
             self.locks.insert(name.clone(), Lock { holders: [claim].into(), queue: VecDeque::new() });
@@ -221,6 +238,30 @@ impl LockTable {
         }
         lock.holders.push(claim);
         Requested::Granted
+    }
+
+    /// The copies end with their originals.
+    #[cold]
+    fn copy_holders(&mut self, oid: u32, name: &LockName) {
+        let holders = self.locks.get(&LockName::Object(oid)).into_iter().flat_map(|lock| &lock.holders);
+        let claims = Vec::from_iter(holders.filter(|it| it.mode.conflicts_with(LockMode::Exclusive)).copied());
+        for claim in claims {
+            if !self.locks.contains_key(name) {
+                self.memory_bytes += name.memory_bytes();
+            }
+            let holders = &mut self.locks.entry(name.clone()).or_default().holders;
+            holders.extend((!holders.contains(&claim)).then_some(claim));
+        }
+        if self.locks.contains_key(name) && !self.awaited_objects.contains(name) {
+            self.awaited_objects.push(name.clone());
+        }
+    }
+
+    fn copy_of(&self, name: &LockName) -> Option<LockName> {
+        self.awaited_objects
+            .iter()
+            .find(|it| it.awaited_object().is_some_and(|oid| *name == LockName::Object(oid)))
+            .cloned()
     }
 
     /// Queues a request that has just been refused, unless it completes a deadlock.
@@ -269,6 +310,7 @@ impl LockTable {
 
     /// Gives a claim to another owner.
     pub(crate) fn transfer(&mut self, name: &LockName, claim: Claim, to: Owner) {
+        self.copy_of(name).inspect(|copy| self.transfer(copy, claim, to));
         let holders = self.locks.get_mut(name).into_iter().flat_map(|lock| &mut lock.holders);
         holders.filter(|holder| **holder == claim).for_each(|holder| holder.owner = to);
     }
@@ -295,11 +337,13 @@ impl LockTable {
         lock.grant_queued(&self.applied, &mut self.waiting);
         if lock.holders.is_empty() {
             self.locks.remove(name);
+            self.awaited_objects.retain(|it| it != name);
             self.memory_bytes -= name.memory_bytes();
             if self.locks.capacity() > CAPACITY_KEPT.max(self.locks.len() * 16) {
                 self.locks.shrink_to(self.locks.len() * 2);
             }
         }
+        self.copy_of(name).inspect(|copy| self.release(copy, claim));
     }
 
     /// A quick test, as if each waiter depended on all other holders of its lock. A long queue adds nothing to its cost.
@@ -368,5 +412,7 @@ pub(crate) fn deadlock() -> Error {
     Error::new(SqlState::DEADLOCK_DETECTED, "deadlock detected")
 }
 
+/// The first byte of the names from [`LockName::holders_of`].
+const HOLDERS: u8 = b'h';
 /// A larger table returns its memory when it becomes sparse.
 const CAPACITY_KEPT: usize = 4096;

@@ -19,6 +19,7 @@ mod lookup;
 pub(crate) mod lost_disks;
 mod names;
 mod namespace;
+pub(crate) mod online_index;
 mod options;
 mod placement;
 mod region_plan;

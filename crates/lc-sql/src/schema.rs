@@ -16,7 +16,7 @@ pub use cache::SchemaCache;
 pub(crate) use cache::SchemaReader;
 pub(crate) use descriptor::{
     Action, Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index,
-    IndexKey, KeySource, Namespace, Object, Oid, Rewrite, Sequence, SourceColumn, Table, View,
+    IndexKey, IndexPhase, KeySource, Namespace, Object, Oid, Rewrite, Sequence, SourceColumn, Table, View,
 };
 pub use feed::FeedTable;
 pub(crate) use regions::{

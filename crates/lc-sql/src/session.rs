@@ -15,6 +15,7 @@ mod host;
 mod index_repair;
 mod locale;
 mod meter;
+mod online_index;
 mod participant;
 mod portal;
 mod prepared;
@@ -38,6 +39,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use activity::IndexProgress;
 pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer};
 pub use block::{Checkpoint, Status};
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};

@@ -165,6 +165,7 @@ fn source(table: &str) -> Source {
         "pg_roles" => Other(cluster::roles),
         "pg_settings" => Other(cluster::settings),
         "pg_stat_activity" => Other(cluster::activity),
+        "pg_stat_progress_create_index" => Other(cluster::index_progress),
         "pg_stat_statements" => Other(statements::statistics),
         "pg_user" => Other(cluster::users),
         "lightcone_database" => Other(regions::database),

@@ -7,6 +7,7 @@
 //! docs/internals/sql-regions.md says in which partitions the locks are.
 
 mod attempt;
+mod backfill;
 mod build;
 mod bulk;
 mod checks;
@@ -33,7 +34,10 @@ use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId,
 use lc_sql_types::{Result, bail};
 
 pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable};
-pub(crate) use build::{build_index, has_label, rebuild_index, rewrite, validate_constraint, validate_not_null};
+pub(crate) use backfill::Backfill;
+pub(crate) use build::{
+    build_index, has_label, rebuild_index, record_versions, rewrite, validate_constraint, validate_not_null,
+};
 pub(crate) use checks::{Deferred, DeferredMark, check_deferred, set_constraints};
 pub(crate) use children::child_partitions;
 pub(crate) use erasure::leave_out_erased;
@@ -52,7 +56,7 @@ pub(crate) use unique::{is_wide, key_partition, may_be_random};
 pub(crate) use writer::{Random, Writer};
 
 use crate::context::Context;
-use crate::schema::{Oid, Schema, Table};
+use crate::schema::{Index, Oid, Schema, Table};
 
 /// The hidden key of a row. An update keeps it, unless the row moves to another partition.
 pub(crate) type RowId = u64;
@@ -91,13 +95,15 @@ fn require_same_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()>
 }
 
 /// For a statement that was planned with the schema of an old snapshot. Its writers take the latest table, so that
-/// table may have more indexes, unless they are unique.
+/// table may have more indexes, and indexes in later phases, unless they are unique and ready.
 pub(crate) fn require_fitting_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()> {
-    if let Some((old, new)) = known.table(table).zip(latest.table(table))
-        && new.indexes.len() > old.indexes.len()
+    if let Some((old, new)) = known.table(table).zip(latest.table(table)).filter(|(old, new)| !Arc::ptr_eq(old, new))
+        && new.indexes.len() >= old.indexes.len()
     {
-        let mut new = new.for_writers();
-        if new.indexes.drain(old.indexes.len()..).all(|index| !index.unique) && new == old.for_writers() {
+        let (mut new, is_optional) = (new.for_writers(), |index: &Index| !index.unique || !index.is_ready());
+        let pairs = new.indexes.iter_mut().zip(&old.indexes);
+        pairs.filter(|(index, _)| is_optional(index)).for_each(|(index, old)| index.phase = old.phase);
+        if new.indexes.drain(old.indexes.len()..).all(|index| is_optional(&index)) && new == old.for_writers() {
             return Ok(());
         }
     }

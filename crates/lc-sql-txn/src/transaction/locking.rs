@@ -169,6 +169,17 @@ impl Transaction {
         self.share_now(name).map(|()| self.release_locks(kept))
     }
 
+    /// Waits for the transactions that have locked an object in these partitions, except to read it. Later ones are
+    /// neither awaited nor kept waiting. It needs format level 15.
+    pub fn wait_for_holders(&self, partitions: Partitions, oid: u32) -> Result<()> {
+        for partition in partitions.iter() {
+            let kept = self.locks.borrow().transaction.len();
+            self.lock(LockName::holders_of(partition, oid), LockMode::AccessExclusive, LockWait::Wait)?;
+            self.release_locks(kept);
+        }
+        Ok(())
+    }
+
     /// Runs something that takes no other lock, while it has this one to itself.
     pub(super) fn exclusively<T>(&self, name: LockName, run: impl FnOnce() -> Result<T>) -> Result<T> {
         self.acquire(name.partition(), &name, self.claim(LockMode::Exclusive, true), Some(WaitLimit::default()))?;

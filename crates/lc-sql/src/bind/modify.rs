@@ -302,7 +302,8 @@ impl Binder<'_, '_> {
         Target { table, rules, first }: &Target,
         named: Option<&ConflictTarget>,
     ) -> Result<Vec<usize>> {
-        let unique = (0..table.indexes.len()).filter(|index| table.indexes[*index].unique);
+        let unique =
+            (0..table.indexes.len()).filter(|index| table.indexes[*index].unique && table.indexes[*index].is_ready());
         match named {
             None => Ok(unique.collect()),
             Some(ConflictTarget::Constraint(name)) => {

@@ -178,7 +178,7 @@ fn adoptable_index(table: &Table, name: &str) -> Result<usize> {
 }
 
 fn is_plain_unique(index: &Index) -> bool {
-    index.unique && index.expressions().next().is_none()
+    index.unique && index.is_ready() && index.expressions().next().is_none()
 }
 
 fn foreign_key(cx: &mut Context, table: &Table, name: &str, given: &ast::ForeignKey) -> Result<ForeignKey> {

@@ -7,13 +7,31 @@ use lc_sql_types::{Collation, Error, Result, Type, TypeKind, bail, error};
 use super::{collation, lookup, names, options, save, text, without_position};
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, KeySource, Table};
+use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, IndexPhase, KeySource, Table};
 use crate::table::build_index;
 
 pub(super) const COLUMNS_MAX: usize = 32;
 
 pub(super) fn create(cx: &mut Context, create: &CreateIndex) -> Result<()> {
     let mut table = lookup::open_for_index(cx, &create.table)?;
+    let mut index = define(cx, &table, create)?;
+    if !claim_name(cx, &table, create)? {
+        return Ok(());
+    }
+    (index.oid, index.storage) = (cx.txn.next_oid()?, cx.txn.create_storage()?);
+    attach(cx, &mut table, index, create.name.as_deref(), "idx")?;
+    save(cx, table)
+}
+
+/// False if the index exists, and the statement has `IF NOT EXISTS`.
+pub(super) fn claim_name(cx: &mut Context, table: &Table, create: &CreateIndex) -> Result<bool> {
+    let claim =
+        |name: &String| names::claim_unless_exists(cx, ObjectKind::Index, table.namespace, name, create.if_not_exists);
+    create.name.as_ref().map_or(Ok(true), claim)
+}
+
+/// The index of a statement, without an oid, a name and storage.
+pub(super) fn define(cx: &mut Context, table: &Table, create: &CreateIndex) -> Result<Index> {
     let hash = match create.method.as_deref().unwrap_or("btree") {
         "btree" => false,
         "hash" => true,
@@ -26,30 +44,28 @@ pub(super) fn create(cx: &mut Context, create: &CreateIndex) -> Result<()> {
     if hash && (create.unique || !create.include.is_empty() || !is_simple) {
         bail!(FEATURE_NOT_SUPPORTED, "access method \"hash\" supports only non-unique indexes on one unordered column");
     }
-    let predicate = create.predicate.as_ref().map(|expr| predicate(cx, &table, expr)).transpose()?;
-    let keys = create.elements.iter().map(|element| key(cx, &table, element)).collect::<Result<_>>()?;
-    let include = create.include.iter().map(|name| Ok(column(&table, name)?.id)).collect::<Result<_>>()?;
-    if let Some(name) = &create.name
-        && !names::claim_unless_exists(cx, ObjectKind::Index, table.namespace, name, create.if_not_exists)?
-    {
-        return Ok(());
-    }
+    let predicate = create.predicate.as_ref().map(|expr| predicate(cx, table, expr)).transpose()?;
+    let keys = create.elements.iter().map(|element| key(cx, table, element)).collect::<Result<_>>()?;
+    let include = create.include.iter().map(|name| Ok(column(table, name)?.id)).collect::<Result<_>>()?;
     let (unique, nulls_not_distinct, options) =
         (create.unique, create.nulls_not_distinct, options::new(&create.options)?);
-    let index = Index { predicate, unique, nulls_not_distinct, hash, options, ..new(cx, keys, include)? };
-    attach(cx, &mut table, index, create.name.as_deref(), "idx")?;
-    save(cx, table)
+    Ok(Index { predicate, unique, nulls_not_distinct, hash, options, ..plain(keys, include)? })
 }
 
 /// A plain index without a name and without entries.
 pub(super) fn new(cx: &Context, keys: Vec<IndexKey>, include: Vec<ColumnId>) -> Result<Index> {
+    let index = plain(keys, include)?;
+    Ok(Index { oid: cx.txn.next_oid()?, storage: cx.txn.create_storage()?, ..index })
+}
+
+fn plain(keys: Vec<IndexKey>, include: Vec<ColumnId>) -> Result<Index> {
     if keys.len() + include.len() > COLUMNS_MAX {
         bail!(TOO_MANY_COLUMNS, "cannot use more than {COLUMNS_MAX} columns in an index");
     }
     Ok(Index {
-        oid: cx.txn.next_oid()?,
+        oid: 0,
         name: String::new(),
-        storage: cx.txn.create_storage()?,
+        storage: lc_sql_txn::StorageId(u64::MAX),
         keys,
         include,
         predicate: None,
@@ -61,6 +77,7 @@ pub(super) fn new(cx: &Context, keys: Vec<IndexKey>, include: Vec<ColumnId>) -> 
         comment: None,
         versions: Vec::new(),
         is_invalid: false,
+        phase: IndexPhase::Ready,
     })
 }
 
@@ -72,14 +89,15 @@ pub(super) fn attach<'a>(
     name: Option<&str>,
     suffix: &str,
 ) -> Result<&'a Index> {
-    index.name = match name {
-        Some(name) => name.to_owned(),
-        None if suffix == "pkey" => names::for_relation(cx, table, "", suffix)?,
-        None => names::for_relation(cx, table, &column_names(table, &index)?.join("_"), suffix)?,
-    };
+    index.name = name.map_or_else(|| generate_name(cx, table, &index, suffix), |name| Ok(name.to_owned()))?;
     build_index(cx, table, &mut index)?;
     table.indexes.push(index);
     Ok(&table.indexes[table.indexes.len() - 1])
+}
+
+pub(super) fn generate_name(cx: &mut Context, table: &Table, index: &Index, suffix: &str) -> Result<String> {
+    let columns = if suffix == "pkey" { String::new() } else { column_names(table, index)?.join("_") };
+    names::for_relation(cx, table, &columns, suffix)
 }
 
 /// Distinct names for the columns of an index.

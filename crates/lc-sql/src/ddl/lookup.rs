@@ -55,7 +55,7 @@ fn lock_in_partitions(cx: &Context, oids: &[Oid], mode: LockMode) -> Result<()> 
 
 /// The partitions in which a lock can conflict with others. A sequence is locked in its user's home partition, and a
 /// parent table in that of its new child.
-fn lock_partitions(schema: &Schema, oid: Oid, mode: LockMode) -> Partitions {
+pub(super) fn lock_partitions(schema: &Schema, oid: Oid, mode: LockMode) -> Partitions {
     let others = match (schema.object(oid), schema.regions()) {
         _ if mode < LockMode::ShareUpdateExclusive => Partitions::NONE,
         (Some(Object::Table(table)), _) => {

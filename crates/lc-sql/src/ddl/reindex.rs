@@ -1,4 +1,4 @@
-//! `REINDEX`. Also with `CONCURRENTLY`, it keeps writers out until its transaction ends. Readers continue.
+//! `REINDEX` in one transaction. It keeps writers out until its transaction ends. Readers continue.
 //!
 //! It takes `Exclusive`, because the checks of foreign keys, which hold only `RowShare`, read the old entries.
 
@@ -8,7 +8,7 @@ use lc_sql_types::{Result, bail, error};
 
 use super::{is_temporary, locality, lookup, save};
 use crate::context::Context;
-use crate::schema::{ForeignKey, Index, Oid, Relation, Table};
+use crate::schema::{ForeignKey, Index, IndexPhase, Oid, Relation, Table};
 use crate::table::{rebuild_index, rules};
 
 pub(super) fn reindex(cx: &mut Context, scope: ReindexScope, name: &Name) -> Result<()> {
@@ -26,7 +26,7 @@ pub(super) fn reindex(cx: &mut Context, scope: ReindexScope, name: &Name) -> Res
             if table.indexes.is_empty() {
                 cx.session.notice(error!(SUCCESSFUL_COMPLETION, "table \"{}\" has no indexes to reindex", table.name));
             }
-            rebuild(cx, table.oid, |_| true)
+            rebuild(cx, table.oid, Index::is_ready)
         }
         ReindexScope::Schema if lookup::SYSTEM_NAMESPACES.contains(&&*name.name) => Ok(()),
         ReindexScope::Schema => {
@@ -63,7 +63,7 @@ fn rebuild_tables(cx: &mut Context, is_wanted: impl Fn(&Context, &Table) -> bool
         let oids: Vec<_> = tables.map(|table| table.oid).collect();
         Ok((oids.clone(), oids))
     })?;
-    tables.into_iter().try_for_each(|table| rebuild(cx, table, |_| true))
+    tables.into_iter().try_for_each(|table| rebuild(cx, table, Index::is_ready))
 }
 
 fn rebuild_one(cx: &mut Context, index: Oid) -> Result<()> {
@@ -80,6 +80,7 @@ fn rebuild(cx: &mut Context, oid: Oid, is_wanted: impl Fn(&Index) -> bool) -> Re
     lookup::require_no_deferred_checks(cx, "REINDEX", oid)?;
     for at in 0..table.indexes.len() {
         if is_wanted(&table.indexes[at]) {
+            table.indexes[at].phase = IndexPhase::Ready;
             rebuild_index(cx, &mut table, at)?;
         }
     }

@@ -40,7 +40,7 @@ impl IndexShape {
         IndexShape {
             keys: keys.collect(),
             predicate: rules.indexes[index].predicate.iter().flat_map(|it| place(it).conjuncts()).collect(),
-            is_usable: rules.indexes[index].is_usable,
+            is_usable: rules.indexes[index].is_usable && table.indexes[index].is_ready(),
         }
     }
 

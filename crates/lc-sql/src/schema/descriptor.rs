@@ -149,6 +149,18 @@ pub(crate) struct Index {
     pub versions: Vec<(String, String)>,
     /// It has no entries, and nobody reads or maintains it until it is rebuilt.
     pub is_invalid: bool,
+    pub phase: IndexPhase,
+}
+
+/// What statements do with an index. `ddl/online_index.rs` moves it from one phase to the next.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum IndexPhase {
+    /// Writers only remove its entries.
+    DeleteOnly,
+    /// Writers also add them, but older rows may have none.
+    WriteOnly,
+    #[default]
+    Ready,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -405,6 +417,10 @@ impl Column {
 }
 
 impl Index {
+    pub fn is_ready(&self) -> bool {
+        self.phase == IndexPhase::Ready
+    }
+
     /// False if it is invalid, or records other rules than this node's. Only its bound expressions tell whether it
     /// depends on rules that it does not record, but those do not affect keys that are plain columns.
     pub fn has_current_entries(&self) -> bool {

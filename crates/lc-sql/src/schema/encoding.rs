@@ -12,8 +12,8 @@ use lc_sql_types::{
 
 use super::{
     Action, Column, ColumnDefault, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index, IndexKey,
-    KeySource, Locality, Namespace, Object, Region, Regions, Rewrite, Sequence, SourceColumn, SuperRegion, Survival,
-    Table, View, ZoneConfig, invalid,
+    IndexPhase, KeySource, Locality, Namespace, Object, Region, Regions, Rewrite, Sequence, SourceColumn, SuperRegion,
+    Survival, Table, View, ZoneConfig, invalid,
 };
 
 const VERSION_MAX: u8 = 2;
@@ -240,6 +240,7 @@ impl Stored for Index {
         self.options.write(out);
         self.comment.write(out);
         out.write_added(&self.versions);
+        out.write_added(&self.phase);
     }
 
     fn read(input: &mut Input) -> Result<Self> {
@@ -257,6 +258,7 @@ impl Stored for Index {
             options: Stored::read(input)?,
             comment: Stored::read(input)?,
             versions: input.read_added()?,
+            phase: input.read_added()?,
             is_invalid: false,
         }))
     }
@@ -333,6 +335,7 @@ records! {
 }
 
 variants! {
+    IndexPhase { 0 Ready, 1 DeleteOnly, 2 WriteOnly }
     Object { 1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it), 6 Regions(it) }
     Locality { 0 Primary, 1 Global, 2 Region(it), 3 ByRow(it), 4 Zone(it) }
     Survival { 1 Zone, 2 Region }

@@ -22,11 +22,44 @@ pub struct Activity {
     pub backend_micros: i64,
     pub transaction_micros: Option<i64>,
     pub query_micros: i64,
+    /// Set while the statement builds an index.
+    #[serde(default)]
+    pub(crate) progress: Option<IndexProgress>,
     /// The restricted placements that include the client's region.
     #[serde(skip)]
     pub(super) placements: Vec<Vec<String>>,
     #[serde(skip)]
     pub(super) is_hidden: bool,
+}
+
+/// A row of `pg_stat_progress_create_index`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct IndexProgress {
+    pub table: u32,
+    pub index: u32,
+    pub is_online: bool,
+    /// In PostgreSQL's words.
+    pub phase: std::borrow::Cow<'static, str>,
+    pub rows_total: u64,
+    pub rows_done: u64,
+}
+
+impl IndexProgress {
+    pub fn new(
+        table: &crate::schema::Table,
+        index: &crate::schema::Index,
+        phase: &'static str,
+        rows_total: u64,
+    ) -> Self {
+        let (is_online, phase) = (!index.is_ready(), phase.into());
+        IndexProgress { table: table.oid, index: index.oid, is_online, phase, rows_total, rows_done: 0 }
+    }
+}
+
+impl super::State {
+    pub(crate) fn show_progress(&self, progress: &IndexProgress) {
+        self.process.activity.lock().progress = Some(progress.clone());
+    }
 }
 
 /// What is locked, without the value of a key.
@@ -117,7 +150,9 @@ fn lock_row(database: u32, lock: LockInfo, waits: &[WaitInfo]) -> Option<LockRow
     let locked = match lock.name {
         LockName::Object(oid) => Locked::Relation(oid),
         LockName::Key(..) if lock.is_granted => return None,
-        LockName::Key(map, _) => Locked::Tuple(map.in_partition(Partition::MAIN).0),
+        LockName::Key(map, _) => {
+            lock.name.awaited_object().map_or(Locked::Tuple(map.in_partition(Partition::MAIN).0), Locked::Relation)
+        }
         LockName::Advisory { key, is_pair } => Locked::Advisory(key, is_pair),
     };
     let wait = match lock.is_granted {

@@ -120,7 +120,12 @@ impl Session {
         {
             self.prepare_zone(name, *if_exists, zone)?;
         }
-        ddl::execute(&mut self.schema_context()?, ddl)
+        let outcome = self.build_online(ddl).and_then(|tag| match tag {
+            Some(tag) => Ok(tag.to_owned()),
+            None => ddl::execute(&mut self.schema_context()?, ddl),
+        });
+        self.state.process.activity.lock().progress = None;
+        outcome
     }
 
     fn discard(&mut self, what: Discard) -> Result<&'static str> {

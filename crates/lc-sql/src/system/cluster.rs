@@ -122,6 +122,25 @@ pub(super) fn activity(rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
+pub(super) fn index_progress(rows: &mut Rows) -> Result<()> {
+    let (databases, overview) = (rows.cx.session.host.databases(), rows.cx.session.overview());
+    for session in overview.sessions.values().filter(|session| session.state == "active") {
+        let Some(progress) = &session.progress else { continue };
+        let is_reindex = session.query.trim_start().get(..7).is_some_and(|word| word.eq_ignore_ascii_case("reindex"));
+        let command = [
+            if is_reindex { "REINDEX" } else { "CREATE INDEX" },
+            if progress.is_online { " CONCURRENTLY" } else { "" },
+        ];
+        row! { rows;
+            pid: session.pid, datname: &*session.database,
+            datid: databases.iter().find(|database| database.name == session.database).map(|database| database.oid),
+            relid: progress.table, index_relid: progress.index, command: &*command.concat(), phase: &*progress.phase,
+            tuples_total: progress.rows_total as i64, tuples_done: progress.rows_done as i64,
+        }
+    }
+    Ok(())
+}
+
 fn lock_type(locked: Locked) -> &'static str {
     match locked {
         Locked::Relation(_) => "relation",

@@ -203,8 +203,8 @@ pub(super) fn index(rows: &mut Rows, table: &Table) -> Result<()> {
             indnullsnotdistinct: index.nulls_not_distinct,
             indisprimary: table.primary_key().is_some_and(|key| key.oid == index.oid), indimmediate: !index.deferrable,
             // pg_dump would leave out an index that is not valid, although its definition still holds.
-            indisvalid: true, indcheckxmin: !index.has_current_entries(),
-            indisready: true, indislive: true, indkey: vector(index_column_ids(index).map(i32::from)),
+            indisvalid: index.is_ready(), indcheckxmin: !index.has_current_entries(),
+            indisready: index.phase > crate::schema::IndexPhase::DeleteOnly, indislive: true, indkey: vector(index_column_ids(index).map(i32::from)),
             indcollation: vector(keys().map(|key| types::collation(key.ty, key.collation))),
             indclass: vector(keys().map(|key| built_in::operator_class(index, key))),
             indoption: vector(keys().map(|key| i32::from(key.descending) + 2 * i32::from(key.nulls_first))),

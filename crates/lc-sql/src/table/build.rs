@@ -16,6 +16,7 @@ use super::{Reader, RowId, check_interrupts_at, fetch, readable, stale, violatio
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Column, ColumnId, Constraint, ConstraintKind, Index, Table};
+use crate::session::IndexProgress;
 
 /// The entries of a new index are sorted in batches of up to this size. Storage takes sorted keys faster, and only
 /// the unique keys of later batches must be looked up.
@@ -92,12 +93,7 @@ fn for_each_row(
 
 /// Fills the empty storage of an index by this node's rules, and records their versions.
 pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &mut Index) -> Result<()> {
-    let rule_sets = IndexRules::bind(cx, table, index)?.rule_sets;
-    (index.is_invalid, index.versions) = (false, Vec::new());
-    if cx.txn.format()? >= Format::Level15 {
-        index.versions.extend(rule_sets.iter().map(|rules| (rules.name().to_owned(), rules.version())));
-    }
-    if stale::is_usable(index, &rule_sets) {
+    if record_versions(cx, table, index)? {
         return fill_and_compare(cx, table, index);
     }
     // Without versions, other nodes would take the entries for their own. They serve only to find duplicates.
@@ -105,6 +101,16 @@ pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &mut Index) ->
         fill_and_compare(cx, table, index)?;
     }
     stale::invalidate(cx.txn, index)
+}
+
+/// Says that the index has entries by this node's rules. False if the format level does not allow that.
+pub(crate) fn record_versions(cx: &mut Context, table: &Table, index: &mut Index) -> Result<bool> {
+    let rule_sets = IndexRules::bind(cx, table, index)?.rule_sets;
+    (index.is_invalid, index.versions) = (false, Vec::new());
+    if cx.txn.format()? >= Format::Level15 {
+        index.versions.extend(rule_sets.iter().map(|rules| (rules.name().to_owned(), rules.version())));
+    }
+    Ok(stale::is_usable(index, &rule_sets))
 }
 
 /// Builds the index at a position of a locked table again, in new storage.
@@ -159,7 +165,17 @@ fn fill_index(cx: &mut Context, table: &Table, partition: Partition, index: &Ind
     let mut batch =
         Batch { table, index, storage, rules: &rules, keys: Vec::new(), entries: Vec::new(), greatest: Vec::new() };
     let (mut key, mut memory) = (EntryKey::default(), cx.reserve());
+    let mut progress = IndexProgress::new(
+        table,
+        index,
+        "building index: scanning table",
+        cx.txn.count(table.storage.in_partition(partition))?,
+    );
     for_each_row(cx, table, partition, &index.columns().collect::<Vec<_>>(), |cx, id, row| {
+        if progress.rows_done.is_multiple_of(4096) {
+            cx.session.show_progress(&progress);
+        }
+        progress.rows_done += 1;
         key.set(cx, index, &rules, id, row)?;
         if !key.bytes.is_empty() {
             memory.grow(key.bytes.len() + size_of::<RowId>() + size_of::<Entry>())?;
@@ -237,7 +253,13 @@ fn locked_row(cx: &Context, table: &Table, id: RowId) -> Result<Vec<Value>> {
     fetch(cx.txn, &Snapshot::latest(), table, id)?.ok_or_else(|| Error::internal("a row of a locked table is missing"))
 }
 
-fn duplicate(cx: &mut Context, table: &Table, index: &Index, rules: &IndexRules, id: RowId) -> Result<Error> {
+pub(super) fn duplicate(
+    cx: &mut Context,
+    table: &Table,
+    index: &Index,
+    rules: &IndexRules,
+    id: RowId,
+) -> Result<Error> {
     let key = violation::index_key(cx, table, index, rules, &locked_row(cx, table, id)?)?;
     let error = error!(UNIQUE_VIOLATION, "could not create unique index \"{}\"", index.name);
     Ok(violation::in_table(cx, table, error.with_constraint(&index.name).with_detail(format!("{key} is duplicated."))))

@@ -79,6 +79,13 @@ impl Reader {
         self.scan_rows(self.partitions);
     }
 
+    /// Starts to read the rows of one partition, from this id on.
+    pub fn scan_from(&mut self, snapshot: &Snapshot, first: RowId) {
+        let range = KeyRange { start: first.to_be_bytes().into(), end: None };
+        let scan = Scan::new(snapshot, super::row_storage(&self.table, first), range, Direction::Forward);
+        (self.snapshot, self.source) = (snapshot.clone(), Source::Rows(scan, Partitions::NONE));
+    }
+
     fn scan_rows(&mut self, partitions: Partitions) {
         self.source = partitions.first().map_or(Source::Finished, |first| {
             let storage = self.table.storage.in_partition(first);

@@ -23,7 +23,7 @@ use super::{
 use crate::access::{self, Use};
 use crate::context::Context;
 use crate::plan::identical;
-use crate::schema::{ColumnId, Schema, Table};
+use crate::schema::{ColumnId, Index, IndexPhase, Schema, Table};
 
 /// The columns that a statement sets to a new result of `gen_random_uuid()` in every row.
 #[derive(Clone, Default)]
@@ -56,7 +56,10 @@ impl Writer {
     /// In a database without regions, the caller must have locked the table, and then read the context's schema.
     pub fn new(cx: &mut Context, table: &Arc<Table>) -> Result<Self> {
         let schema = cx.schema.clone();
-        let latest = schema.table(table.oid).filter(|latest| latest.indexes.len() > table.indexes.len());
+        let latest = schema.table(table.oid).filter(|latest| {
+            latest.indexes.len() >= table.indexes.len()
+                && !latest.indexes.iter().map(|it| it.phase).eq(table.indexes.iter().map(|it| it.phase))
+        });
         Self::in_schema(cx, schema.clone(), latest.unwrap_or(table))
     }
 
@@ -145,7 +148,7 @@ impl Writer {
             self.key.set(cx, index, rules, id, new)?;
             if self.key != self.old_key || from != to {
                 if !index.is_invalid {
-                    remove_entry(cx.txn, index.storage.in_partition(from), &self.old_key)?;
+                    remove_entry(cx.txn, index, old_id, &self.old_key)?;
                 }
                 // A key that only moves with its row is never free, so no other partition can have it.
                 let is_wide = self.key != self.old_key && is_wide(&self.table, index, &self.random.updated);
@@ -168,7 +171,7 @@ impl Writer {
         for (index, rules) in self.table.indexes.iter().zip(&self.rules.indexes).filter(|(index, _)| !index.is_invalid)
         {
             self.old_key.set(cx, index, rules, id, old)?;
-            remove_entry(cx.txn, index.storage.in_partition(partition), &self.old_key)?;
+            remove_entry(cx.txn, index, id, &self.old_key)?;
         }
         self.queue_children(cx, (partition, old), None)
     }
@@ -246,7 +249,9 @@ impl Writer {
     /// Adds `self.key` to the index at position `at`. With `is_wide`, other partitions may have it.
     fn add_entry(&mut self, cx: &mut Context, at: usize, id: RowId, row: &[Value], is_wide: bool) -> Result<()> {
         let (table, index, partition) = (&*self.table, &self.table.indexes[at], Partition::of_row(id));
-        if index.is_invalid && self.key.unique().is_some() {
+        if index.phase == IndexPhase::DeleteOnly {
+            return Ok(());
+        } else if index.is_invalid && self.key.unique().is_some() {
             return self.queue.push(cx, Check { constraint: index.oid, kind: CheckKind::NewKey(id) });
         } else if index.is_invalid || self.key.bytes.is_empty() {
             return Ok(());
@@ -325,11 +330,18 @@ pub(super) fn encode<'a>(table: &Table, row: &[Value], buffer: &'a mut Vec<u8>) 
     buffer
 }
 
-fn remove_entry(txn: &Transaction, index: StorageId, key: &EntryKey) -> Result<()> {
+fn remove_entry(txn: &Transaction, index: &Index, id: RowId, key: &EntryKey) -> Result<()> {
+    let storage = index.storage.in_partition(Partition::of_row(id));
     if let Some(unique) = key.unique() {
-        txn.lock(LockName::key(index, unique), LockMode::Exclusive, LockWait::Wait)?;
+        txn.lock(LockName::key(storage, unique), LockMode::Exclusive, LockWait::Wait)?;
+        // Until the index is ready, the entry may be that of a duplicate.
+        if !index.is_ready()
+            && txn.get(&Snapshot::latest(), storage, &key.bytes)?.is_none_or(|owner| owner[..] != id.to_be_bytes())
+        {
+            return Ok(());
+        }
     }
-    if key.bytes.is_empty() { Ok(()) } else { txn.remove(index, &key.bytes) }
+    if key.bytes.is_empty() { Ok(()) } else { txn.remove(storage, &key.bytes) }
 }
 
 /// True if more than `count` of the latest keys have a prefix.

@@ -1,0 +1,116 @@
+"""`CREATE INDEX CONCURRENTLY` and `REINDEX CONCURRENTLY` beside writers."""
+
+import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import psycopg
+import pytest
+from harness import wait_until
+from sessions import EU, US, at, failure, value
+
+ROWS = 12_000
+TABLE = f"CREATE TABLE t (id int PRIMARY KEY, n int, code int); INSERT INTO t SELECT g, g % 50, g FROM generate_series(1, {ROWS}) g"
+PROGRESS = "SELECT command, phase, index_relid::regclass::text FROM pg_stat_progress_create_index WHERE datname = current_database()"
+STATES = "SELECT indexrelid::regclass::text, indisvalid FROM pg_index WHERE indrelid = 't'::regclass AND NOT indisprimary ORDER BY 1"
+
+
+@contextmanager
+def writers(database, isolation: str):
+    """Transactions of several statements, which keep `code` unique. None may wait long."""
+    stop = threading.Event()
+
+    def write(number: int) -> int:
+        client, rng, count = database.connect(), random.Random(number), 0
+        client.execute(f"SET lock_timeout = '10s'; SET default_transaction_isolation = '{isolation}'")
+        while not stop.is_set():
+            count += 1
+            new, old = (number + 1) * 1_000_000 + count, rng.randrange(ROWS // 3) * 3 + number
+            try:
+                with client.transaction(force_rollback=rng.random() < 0.1):
+                    client.execute(f"INSERT INTO t VALUES ({new}, {count % 50}, {new})")
+                    client.execute(f"UPDATE t SET {rng.choice(['n = n + 1', 'code = -code', 'id = id'])} WHERE id = {old}")
+                    client.execute(f"DELETE FROM t WHERE id = {rng.choice([new, new - 1, old + 3])}")
+            except psycopg.errors.SerializationFailure:
+                assert isolation != "read committed"
+        return count
+
+    with ThreadPoolExecutor() as pool:
+        running = [pool.submit(write, number) for number in range(3)]
+        try:
+            yield
+        finally:
+            stop.set()
+        assert all(it.result() > 5 for it in running)
+
+
+def check_entries(client) -> None:
+    for column in ("n", "code"):
+        by_index = f"SELECT {column}, id FROM t WHERE {column} BETWEEN -9000000 AND 9000000"
+        assert f"t_{column}_idx" in str(client.execute(f"EXPLAIN {by_index}").fetchall())
+        assert sorted(client.execute(by_index)) == sorted(client.execute(f"SELECT {column}, id FROM t"))
+
+
+def build_and_rebuild(client) -> None:
+    for statement in ("CREATE INDEX CONCURRENTLY ON t (n)", "CREATE UNIQUE INDEX CONCURRENTLY ON t (code)"):
+        client.execute(statement)
+    with client.transaction():
+        client.execute("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        check_entries(client)
+    client.execute("REINDEX TABLE CONCURRENTLY t")
+
+
+@pytest.mark.parametrize("isolation", [pytest.param("read committed", marks=pytest.mark.short), "repeatable read", "serializable"])
+def test_an_index_that_is_built_beside_writers_has_every_row_once(database, isolation):
+    (client := database.connect()).execute(TABLE)
+    with writers(database, isolation):
+        build_and_rebuild(client)
+    check_entries(client)
+    assert client.execute(STATES).fetchall() == [("t_code_idx", True), ("t_n_idx", True)]
+
+
+@pytest.mark.parametrize("has_regions", [False, True])
+def test_the_same_from_other_regions(regional_cluster, database_name, has_regions):
+    with at(regional_cluster, US, "postgres").temporary(f"{database_name}_online") as database:
+        if has_regions:
+            database.alter(f'SET PRIMARY REGION "{US}"')
+            database.alter(f'ADD REGION "{EU}"')
+        (client := at(regional_cluster, EU, database.name).connect()).execute(TABLE)
+        with writers(at(regional_cluster, EU, database.name), "read committed"):
+            build_and_rebuild(client)
+        check_entries(client)
+
+
+@pytest.mark.short
+def test_a_build_waits_for_old_writers_only_and_can_be_cancelled_and_continued(database):
+    old, builder, client = (database.connect() for _ in range(3))
+    old.execute(TABLE)
+    old.execute("BEGIN; UPDATE t SET n = 77 WHERE id = 1")
+    with ThreadPoolExecutor() as pool:
+        building = pool.submit(failure, builder, create := "CREATE INDEX CONCURRENTLY by_n ON t (n)")
+        waiting = [("CREATE INDEX CONCURRENTLY", "waiting for writers before build", "by_n")]
+        wait_until(lambda: client.execute(PROGRESS).fetchall() == waiting, "the build waits")
+        client.execute("SET lock_timeout = '5s'; DELETE FROM t WHERE id = 2")
+        builder.cancel()
+        assert building.result() == "57014"
+    assert client.execute(STATES).fetchall() == [("by_n", False)] and not client.execute(PROGRESS).fetchall()
+    assert "by_n" not in str(client.execute("EXPLAIN SELECT * FROM t WHERE n = 77").fetchall())
+    old.execute("COMMIT")
+    builder.execute(create)
+    assert client.execute(STATES).fetchall() == [("by_n", True)] and value(client, "SELECT id FROM t WHERE n = 77") == 1
+
+
+@pytest.mark.short
+def test_duplicates_leave_an_invalid_index_as_in_postgresql(compare):
+    def play(database):
+        (client := database.connect()).execute("CREATE TABLE t (id int PRIMARY KEY, code int); INSERT INTO t VALUES (1, 1), (2, 1)")
+        seen = [failure(client, "CREATE UNIQUE INDEX CONCURRENTLY once ON t (code)"), client.execute(STATES).fetchall()]
+        seen += [failure(client, "CREATE TABLE c (code int REFERENCES t (code))"), failure(client, "INSERT INTO t VALUES (3, 3) ON CONFLICT (code) DO NOTHING")]
+        client.execute("DELETE FROM t WHERE id = 2")
+        client.execute("REINDEX INDEX CONCURRENTLY once")
+        seen += [client.execute(STATES).fetchall(), failure(client, "INSERT INTO t VALUES (4, 1)")]
+        client.execute("DROP INDEX once")
+        return str(seen)
+
+    compare(play)

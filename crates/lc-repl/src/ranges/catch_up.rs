@@ -319,7 +319,7 @@ impl CatchUp {
         let asked = self.asked.get(&id).map_or(&[][..], |asked| &asked.spans);
         let mut spans = asked.iter().map(|(span, _)| span);
         let mut answered: Vec<Span> = spans.by_ref().take(rows.whole as usize).cloned().collect();
-        let cut = spans.next().filter(|span| !rows.cut.is_empty() && span.contains(&rows.cut));
+        let cut = spans.next().filter(|span| ends_within(span, &rows.cut));
         answered.extend(cut.map(|span| Span { from: span.from.clone(), to: rows.cut.clone() }));
         answered
     }
@@ -469,7 +469,7 @@ impl CatchUp {
             return;
         }
         let mut left: Vec<(Span, Vec<Bytes>)> = spans.split_off((whole as usize).min(spans.len()));
-        if let Some((first, known)) = left.first_mut().filter(|(span, _)| !cut.is_empty() && span.contains(&cut)) {
+        if let Some((first, known)) = left.first_mut().filter(|(span, _)| ends_within(span, &cut)) {
             spans.push((Span { from: first.from.clone(), to: cut.clone() }, known.clone()));
             first.from = cut;
         }
@@ -597,6 +597,11 @@ impl CatchUp {
         self.asked.insert(id, asked);
         ask
     }
+}
+
+/// Whether an answer that ends at `cut` has a part of this range. One that is full at the range's first cell has none.
+fn ends_within(span: &Span, cut: &Bytes) -> bool {
+    *cut > span.from && span.contains(cut)
 }
 
 /// Sorts the ranges and removes duplicates, because senders read records in order and each once. A range that was put

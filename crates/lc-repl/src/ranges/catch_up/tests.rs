@@ -161,3 +161,16 @@ fn a_range_that_was_put_back_twice_is_asked_for_once() {
     let spans: Vec<Span> = asks(&out).into_iter().flat_map(|ask| ask.spans).map(|(span, _)| span).collect();
     assert_eq!(spans, [span]);
 }
+
+#[test]
+fn an_answer_that_is_full_at_the_first_cell_of_a_range_installs_no_empty_range() {
+    let span = |first: u8| Span::new(vec![0, 0, 0, 1, first], vec![0, 0, 0, 1, first + 1]);
+    let (settings, mut out) = (CatchUpSettings::default(), Vec::new());
+    let mut catch_up = CatchUp::new(settings, ME, vec![COMPARED], Mode::Whole, vec![span(1), span(5)], 1);
+    catch_up.step(now(0), CatchUpInput::Tick, &Bare, &mut out);
+    let RangeAnswer::Rows(first) = rows(&vector(1), 1) else { unreachable!() };
+    let out = answer(&mut catch_up, 1, asks(&out)[0].id, RangeAnswer::Rows(RangeRows { cut: span(5).from, ..first }));
+    let CatchUpOutput::Install(install) = &out[0] else { panic!("{out:?}") };
+    assert_eq!(install.spans, [(span(1), Vec::new())]);
+    assert_eq!(asks(&out)[0].spans, [(span(5), Bytes::new())]);
+}

@@ -1,7 +1,7 @@
 """Measures one node beside a PostgreSQL with durable commits. Run it by name, with `-s` and a release build.
 
 `-k` selects a row. Each row has new servers, so the node's peak memory belongs to that row and the loading of its data.
-The variables `MEASURE_ROWS` and `MEASURE_SECONDS` change the size.
+The variables `MEASURE_ROWS` and `MEASURE_SECONDS` change the size, and `MEASURE_MIB` each node's memory.
 """
 
 import os
@@ -47,12 +47,18 @@ class Servers:
         )
 
 
+def memory_options(nodes: int) -> tuple[str, ...]:
+    """A node takes three quarters of a machine with that much memory."""
+    mib, machine = os.environ.get("MEASURE_MIB"), os.sysconf("SC_PAGE_SIZE") * os.sysconf("SC_PHYS_PAGES") >> 20
+    return ("--memory-percent", f"{75 * nodes * int(mib) / machine:.2f}") if mib else ()
+
+
 @pytest.fixture
 def servers(tmp_path: Path) -> Iterator[Servers]:
     with (
         port_block() as port,
         running_postgresql(port, is_durable=True) as postgresql,
-        running_cluster(tmp_path, regions=[REGION]) as cluster,
+        running_cluster(tmp_path, regions=[REGION], options=memory_options(1)) as cluster,
     ):
         yield Servers(postgresql.create("measured"), Database(cluster.sql_port(REGION)).create("measured"), cluster)
 
@@ -112,8 +118,46 @@ def test_pgbench(servers, script):
 
 
 def test_copy_and_index(servers, tmp_path):
-    servers.report("COPY, seconds", copy_sales(servers, tmp_path / "sales"), "at most 2")
-    servers.report("CREATE INDEX, seconds", servers.execute("CREATE INDEX ON sale (customer)"), "at most 2")
+    servers.report("COPY, seconds", copy_sales(servers, tmp_path / "sales"), "at most 1.5")
+    servers.report("CREATE INDEX, seconds", servers.execute("CREATE INDEX ON sale (customer)"), "at most 1.5")
+
+
+ORDERS = (
+    "CREATE TABLE orders (id int PRIMARY KEY, customer int, flag boolean, note text)",
+    "CREATE INDEX ON orders (customer)",
+    f"INSERT INTO orders SELECT n, n::bigint * 7919 % 100000, false, 'order number ' || n FROM generate_series(1, {ROWS}) n",
+    "VACUUM ANALYZE",
+)
+
+
+def test_large_transactions(servers):
+    servers.report("load, seconds", servers.execute(*ORDERS), "none")
+    for statement in ("UPDATE orders SET flag = true", "UPDATE orders SET customer = customer + 1", "DELETE FROM orders"):
+        servers.report(f"{statement}, seconds", servers.execute(statement), "at most 3")
+
+
+def test_commits_beside_a_large_one(tmp_path):
+    with running_cluster(tmp_path, options=memory_options(3)) as cluster, ThreadPoolExecutor() as pool:
+        server = Database(cluster.sql_port(REGION)).create("measured")
+        psql_seconds(server, *ORDERS, "INSERT INTO orders VALUES (0)")
+        client, homes = server.connect(), cluster.cli("home", "history")
+
+        def commit() -> float:
+            return 1000 * seconds(lambda: client.execute("UPDATE orders SET customer = random() * 1000 WHERE id = 0"))
+
+        usual, times = statistics.median(commit() for _ in range(50)), []
+        updating = pool.submit(psql_seconds, server, "UPDATE orders SET flag = true WHERE id > 0")
+        while not updating.done():
+            times.append(commit())
+        print(f"\nUPDATE in three regions: {updating.result():.1f} s. Other commits take {usual:.0f} ms before it, and meanwhile")
+        print(f"{statistics.median(times):.0f} ms in the median and {max(times):.0f} ms at most (target: 250 ms more)")
+        assert cluster.cli("home", "history") == homes, "there was a failover"
+
+
+def test_sort(servers):
+    rows = f"SELECT md5(n::text) || repeat('x', 368) COLLATE \"C\" AS line FROM generate_series(1, {ROWS}) n"
+    query = f"SELECT count(line) FROM ({rows} ORDER BY 1 OFFSET 0) sorted"
+    servers.report(f"sort of {ROWS * 400 / 1e9:.1f} GB, seconds", servers.execute(query), "at most 3")
 
 
 def test_join(servers, tmp_path):

@@ -1,8 +1,5 @@
 """Statements whose rows are stored before the commit, or that copy a table to new storage."""
 
-import time
-from concurrent.futures import ThreadPoolExecutor
-
 import pytest
 from psycopg import errors
 
@@ -43,11 +40,10 @@ def test_a_cursor_does_not_see_a_later_load(either):
         assert connection.execute("FETCH ALL c").fetchall() == [(0, "first")]
 
 
-def test_an_update_of_a_new_table_is_limited(database):
-    with database.connect() as connection:
-        connection.execute(f"BEGIN; {CREATE}; INSERT INTO t {rows(1400)}")
-        with pytest.raises(errors.ProgramLimitExceeded, match="12 MiB of rows and index entries"):
-            connection.execute("UPDATE t SET a = a || 'y'")
+def test_a_new_table_takes_a_large_update(either):
+    with either.connect() as connection:
+        connection.execute(f"BEGIN; {CREATE}; INSERT INTO t {rows(1400)}; UPDATE t SET a = a || 'y'; COMMIT")
+        assert connection.execute("SELECT count(*) FROM t WHERE a LIKE '%xy'").fetchone() == (1400,)
 
 
 def test_a_table_with_rows_takes_a_large_load(either):
@@ -66,21 +62,16 @@ def test_a_table_with_rows_takes_a_large_load(either):
         assert connection.execute(COUNTS).fetchone() == (2801, 2801)
 
 
-def test_a_large_load_keeps_the_rows_of_a_concurrent_writer(database):
-    with ThreadPoolExecutor(1) as pool, database.connect() as loader, database.connect() as other:
+def test_a_large_load_does_not_wait_for_a_concurrent_writer(either):
+    with either.connect() as loader, either.connect() as other:
         loader.execute(CREATE)
         other.execute(f"BEGIN; {FIRST_ROW}")
-        load = pool.submit(loader.execute, f"INSERT INTO t {rows(1400)}")
-        while not load.done() and not other.execute("SELECT 1 FROM pg_locks WHERE NOT granted").fetchone():
-            time.sleep(0.002)
+        loader.execute(f"SET lock_timeout = '5s'; INSERT INTO t {rows(1400)}")
         other.execute("COMMIT")
-        load.result()
         assert other.execute(COUNTS).fetchone() == (1401, 1401)
 
 
-@pytest.mark.parametrize(
-    "statement", ["CREATE INDEX ON t (a)", "ALTER TABLE t ALTER a TYPE int USING 1", f"INSERT INTO t {rows(1400)}"]
-)
+@pytest.mark.parametrize("statement", ["CREATE INDEX ON t (a)", "ALTER TABLE t ALTER a TYPE int USING 1"])
 def test_rows_that_are_newer_than_the_snapshot_are_not_copied(database, statement):
     begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE t"
     with database.connect() as connection, database.connect() as other:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 from harness import wait_until
-from sessions import EU, US, at, failure, value
+from sessions import AP, EU, US, failure, value
 
 ROWS = 12_000
 TABLE = f"CREATE TABLE t (id int PRIMARY KEY, n int, code int); INSERT INTO t SELECT g, g % 50, g FROM generate_series(1, {ROWS}) g"
@@ -70,16 +70,41 @@ def test_an_index_that_is_built_beside_writers_has_every_row_once(database, isol
     assert client.execute(STATES).fetchall() == [("t_code_idx", True), ("t_n_idx", True)]
 
 
-@pytest.mark.parametrize("has_regions", [False, True])
-def test_the_same_from_other_regions(regional_cluster, database_name, has_regions):
-    with at(regional_cluster, US, "postgres").temporary(f"{database_name}_online") as database:
-        if has_regions:
-            database.alter(f'SET PRIMARY REGION "{US}"')
-            database.alter(f'ADD REGION "{EU}"')
-        (client := at(regional_cluster, EU, database.name).connect()).execute(TABLE)
-        with writers(at(regional_cluster, EU, database.name), "read committed"):
-            build_and_rebuild(client)
-        check_entries(client)
+@pytest.mark.parametrize("locality", ["REGIONAL", "GLOBAL", pytest.param("REGIONAL BY ROW", marks=pytest.mark.short), "restricted"])
+def test_the_same_from_other_regions(regional, locality):
+    client = regional[EU].connect()
+    if locality == "restricted":
+        regional[US].alter(f'ADD SUPER REGION eu VALUES "{EU}"')
+        locality = f'REGIONAL BY TABLE IN "{EU}"'
+    create, insert = TABLE.split(";")
+    client.execute(f"{create} LOCALITY {locality}")
+    client.execute(insert)
+    if locality == "REGIONAL BY ROW":
+        client.execute(f"UPDATE t SET crdb_region = '{AP}' WHERE id % 2 = 0")
+        client.execute("UPDATE t SET code = 1 WHERE id = 2")
+        assert failure(client, "CREATE UNIQUE INDEX CONCURRENTLY once ON t (code)") == "23505"
+        client.execute("DROP INDEX once")
+        client.execute("UPDATE t SET code = 2 WHERE id = 2")
+    (old := regional[EU].connect()).execute("BEGIN; INSERT INTO t VALUES (-5, 0, 0)")
+    with ThreadPoolExecutor() as pool, old:
+        building = pool.submit(build_and_rebuild, client)
+        wait_until(lambda: regional[AP].connect().execute(PROGRESS).fetchall(), "the build waits")
+        with writers(regional[EU], "read committed"):
+            regional[EU].connect().execute("SET lock_timeout = '2s'; INSERT INTO t VALUES (-6, 0, 500000)")
+            old.execute("COMMIT")
+            building.result()
+    check_entries(client)
+
+
+@pytest.mark.short
+def test_a_copy_shows_its_progress(either):
+    loader, client = either.connect(), either.connect()
+    loader.execute("CREATE TABLE t (id int)")
+    query = "SELECT relid::regclass::text, command, type FROM pg_stat_progress_copy WHERE tuples_processed > 0 AND bytes_processed > 0"
+    with loader.cursor().copy("COPY t FROM STDIN") as copy:
+        copy.write(b"1\n" * 200_000)
+        wait_until(lambda: client.execute(query).fetchall() == [("t", "COPY FROM", "PIPE")], "the view has the rows")
+    assert not client.execute(query).fetchall()
 
 
 @pytest.mark.short
@@ -87,6 +112,7 @@ def test_a_build_waits_for_old_writers_only_and_can_be_cancelled_and_continued(d
     old, builder, client = (database.connect() for _ in range(3))
     old.execute(TABLE)
     old.execute("BEGIN; UPDATE t SET n = 77 WHERE id = 1")
+    builder.execute("SET statement_timeout = '60s'")
     with ThreadPoolExecutor() as pool:
         building = pool.submit(failure, builder, create := "CREATE INDEX CONCURRENTLY by_n ON t (n)")
         waiting = [("CREATE INDEX CONCURRENTLY", "waiting for writers before build", "by_n")]

@@ -9,7 +9,12 @@ import { query } from "./query.ts";
 import { type Row, useRows } from "./rows.ts";
 
 const SESSIONS = `SELECT pid, usename, state, extract(epoch FROM now() - xact_start) * 1000,
-  array_to_string(pg_blocking_pids(pid), ', '), query FROM pg_stat_activity
+  array_to_string(pg_blocking_pids(pid), ', '), query,
+  coalesce(
+    (SELECT phase || coalesce(', ' || least(100, 100 * tuples_done / nullif(tuples_total, 0)) || ' %', '')
+      FROM pg_stat_progress_create_index p WHERE p.pid = a.pid),
+    (SELECT tuples_processed || ' rows copied' FROM pg_stat_progress_copy p WHERE p.pid = a.pid))
+  FROM pg_stat_activity a
   WHERE datname = current_database() AND pid <> pg_backend_pid() ORDER BY xact_start NULLS LAST, pid`;
 
 /** The database's sessions on all nodes, the oldest transaction first. Each look is a session too, so none is automatic. */
@@ -61,4 +66,5 @@ const COLUMNS: Column<Row>[] = [
   { title: "Transaction", number: true, show: (row) => (row[3] === null ? "–" : duration(Number(row[3]))) },
   { title: "Blocked by", show: (row) => row[4] || "–" },
   { title: "Statement", show: (row) => <code title={String(row[5])}>{row[5]}</code> },
+  { title: "Progress", show: (row) => row[6] ?? "–" },
 ];

@@ -102,6 +102,8 @@ pub struct Versions<'a> {
     pub shown_elsewhere: u64,
     /// Grows whenever another node has written, or may have been the primary. A write reads it under the node's lock.
     pub term: &'a Arc<AtomicU64>,
+    /// A committed version after which no entry has written [`lc_policy::SqlKey::OVERLAY_STATE`], or else `u64::MAX`.
+    pub overlay_changed: &'a Arc<AtomicU64>,
 }
 
 /// Why a version cannot be read.
@@ -119,7 +121,7 @@ pub enum MapError {
     /// Rows have changed in a way that keeps no earlier values.
     #[error("the snapshot's rows were replaced by a failover, a state transfer or a change of the table")]
     Replaced,
-    /// The earlier values took too much memory.
+    /// The earlier values took too much memory or disk space.
     #[error("snapshot too old: too many rows have changed since it was taken")]
     TooOld,
     /// The rows cannot be read.

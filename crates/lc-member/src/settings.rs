@@ -30,6 +30,8 @@ pub struct Settings {
     pub dirty_bytes_max: usize,
     /// A deletion of at least this many rows takes effect at once, and the next flush frees them.
     pub bulk_removal_rows_min: u64,
+    /// SQL snapshots that need more before-images than this get a snapshot of the store instead.
+    pub images_before_freeze_bytes: usize,
     /// `None`: every write and every entry is applied in one step. Otherwise the caller has to wait for locked keys,
     /// apply slices and run jobs, as `lc-node` does.
     pub slices: Option<crate::SliceSettings>,
@@ -60,6 +62,7 @@ impl Settings {
             max_offset_ms: 60_000,
             dirty_bytes_max: 256 << 20,
             bulk_removal_rows_min: BULK_REMOVAL_ROWS_MIN,
+            images_before_freeze_bytes: 16 << 20,
             slices: None,
             run_blocking: |run| run(),
             table: lc_store::TableOptions::default(),

@@ -8,6 +8,7 @@ mod commit;
 mod deadlocks;
 mod hot_rows;
 mod mistake;
+mod overlays;
 mod parents;
 mod validation;
 
@@ -18,7 +19,7 @@ pub use mistake::Mistake;
 /// For `--help`.
 pub const HELP: &str = "\
 PARAMETERS of --model sql:
-  part=commit|validation|hot-rows|parents|deadlocks|backdating  faults=2
+  part=commit|validation|hot-rows|parents|deadlocks|backdating|overlays  faults=2
   transactions=3                   for backdating: at most 4
   requests=aB,Ab  global=false     for validation: `a` reads a partition and `A` writes it; b can be the global one";
 
@@ -48,6 +49,7 @@ fn search(words: &[&str], mistake: Option<Mistake>) -> Result<Seen, String> {
     match parameters.text("part").unwrap_or("commit") {
         "commit" => Ok(explore(&commit::Commit(rules), &commit::State::new(faults), parameters.into_bounds()?)),
         "hot-rows" => Ok(explore(&hot_rows::HotRows(rules), &hot_rows::State::new(faults), parameters.into_bounds()?)),
+        "overlays" => Ok(explore(&overlays::Overlays(rules), &overlays::State::new(faults), parameters.into_bounds()?)),
         "parents" => Ok(explore(&parents::Parents(rules), &parents::State::new(faults), parameters.into_bounds()?)),
         "deadlocks" => {
             Ok(explore(&deadlocks::Deadlocks(rules), &deadlocks::State::new(faults), parameters.into_bounds()?))

@@ -465,6 +465,7 @@ fn settings(config: &Config, known: &Known) -> Settings {
         max_offset_ms: config.max_offset_ms,
         dirty_bytes_max: config.dirty_bytes_max,
         bulk_removal_rows_min: lc_member::BULK_REMOVAL_ROWS_MIN,
+        images_before_freeze_bytes: config.dirty_bytes_max.min(16 << 20),
         slices: Some(lc_member::SliceSettings::default()),
         run_blocking: |run| crate::run_blocking(run),
         disk: lc_member::DiskBounds {

@@ -13,7 +13,7 @@ use lc_env::{RealClock, RealRandom};
 use lc_pg::{MemoryServer, Server, Startup};
 use lc_policy::{Placement, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
 use lc_sql::{DatabaseInfo, MapEdit, Past, Restrictions};
-use lc_sql_txn::{Partition, Partitions, StorageId, StoredMaps, Visit};
+use lc_sql_txn::{Change, OverlayBlock, Partition, Partitions, StorageId, StoredMaps, Visit, is_overlay_committed};
 use lc_sql_types::{Error, Result, bail, error};
 
 use crate::SqlServer;
@@ -56,7 +56,7 @@ struct Maps<'a>(&'a Replay, &'a str);
 impl StoredMaps for Maps<'_> {
     fn for_each(&self, storage: StorageId, visit: &mut Visit<'_>) -> Result<()> {
         let mut outcome = Ok(());
-        let read = self.0.restoring.each_in_map(&map_key(self.1, storage), &mut |key, value| {
+        let read = self.0.restoring.each_in_map(&map_key(self.1, storage), &[], &mut |key, value| {
             outcome = visit(key, value);
             outcome.is_ok()
         });
@@ -80,6 +80,35 @@ fn unreadable(why: impl std::fmt::Display) -> Error {
     error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "cannot restore: {why}")
 }
 
+/// Completes the large commits of a database, as its primaries would, so that its maps have the restored state.
+fn fold_overlays(replay: &mut Replay, database: &str) -> Result<()> {
+    for partition in Partitions::ALL.iter() {
+        let mut is_committed = false;
+        Maps(replay, database).for_each(StorageId::OVERLAY_STATE.in_partition(partition), &mut |_, record| {
+            is_overlay_committed(record).map(|it| is_committed = it)
+        })?;
+        let (blocks, mut name) = (map_key(database, StorageId::OVERLAY.in_partition(partition)), Vec::new());
+        while let Some((next, block)) = next_block(replay, &blocks, &name)?.filter(|_| is_committed) {
+            name = next;
+            for Change { storage, key, value } in OverlayBlock::decode(partition, &name, &block)?.folded() {
+                let value = value.map(|value| (value, (&blocks[..], &name[..])));
+                replay.restoring.edit_map((&map_key(database, storage), key), value).map_err(unreadable)?;
+            }
+            replay.restoring.edit_map((&blocks, &name), None).map_err(unreadable)?;
+        }
+    }
+    Ok(())
+}
+
+fn next_block(replay: &Replay, key: &[u8], from: &[u8]) -> Result<Option<(Vec<u8>, Vec<u8>)>> {
+    let mut next = None;
+    let read = replay.restoring.each_in_map(key, from, &mut |name, value| {
+        next = Some((name.to_vec(), value.to_vec()));
+        false
+    });
+    read.map(|()| next).map_err(unreadable)
+}
+
 /// Removes the erased rows of all databases, and returns their number.
 pub fn leave_out_erased_rows(replay: &mut Replay, erased: &Erased) -> Result<u64, String> {
     let lists = erased.unfinished.iter().filter(|list| list.hashes.iter().any(|hash| erased.keys.contains(hash)));
@@ -93,6 +122,7 @@ pub fn leave_out_erased_rows(replay: &mut Replay, erased: &Erased) -> Result<u64
 }
 
 fn leave_out_of(replay: &mut Replay, database: &str, erased: &Erased) -> Result<u64> {
+    fold_overlays(replay, database)?;
     let (user, settings) = (lc_acl::DEFAULT_USER.to_owned(), Vec::new());
     let startup = Startup { user, database: "postgres".to_owned(), settings, is_encrypted: false };
     let (mut session, _) = MemoryServer::new(RealClock::new(), RealRandom, MEMORY_BYTES).open(startup)?;
@@ -127,6 +157,7 @@ pub(crate) fn past(server: &SqlServer, name: &str, time_ms: u64, check: &dyn Fn(
     let tables = archived.replay.tables.clone();
     let erased = archived.replay.apply_erasures(&archived.erasures, &tables, false).map_err(unreadable)?;
     leave_out_erased_rows(&mut archived.replay, &erased).map_err(unreadable)?;
+    fold_overlays(&mut archived.replay, name)?;
     let partitions =
         tables.iter().filter_map(|table| Some((sql_partition(&table.name).filter(|it| it.0 == name)?.1, table)));
     let stored: Partitions =

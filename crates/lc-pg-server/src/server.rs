@@ -9,6 +9,7 @@ use std::time::Duration;
 use lc_env::{Clock, RealClock};
 use lc_node::{Node, SqlNode};
 use lc_sql::Engine;
+use lc_sql_txn::Spill;
 use tokio::runtime::Handle;
 
 use crate::channel::Channels;
@@ -99,7 +100,7 @@ impl SqlServer {
             archive,
             runtime: Handle::current(),
             clock: RealClock::new(),
-            engine: Arc::new(Engine::new(settings.memory_bytes_max).with_files(files)),
+            engine: Arc::new(Engine::new(settings.memory_bytes_max).with_spill(Spill::to(Arc::new(files)))),
             sessions: Sessions::default(),
             channels: Channels::default(),
             threads: Threads::default(),

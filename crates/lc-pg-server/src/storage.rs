@@ -110,6 +110,10 @@ impl Storage for SessionStorage {
         self.inner.oldest_version()
     }
 
+    fn overlay_changed(&mut self, partition: Partition) -> Result<Option<u64>, Fault> {
+        self.inner.overlay_changed(partition)
+    }
+
     fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         self.inner.get(at, storage, key)
     }

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use lc_env::encryption::{Cipher, decrypt_block, put_block};
 use lc_env::{Disk, DiskFile};
-use lc_sql::{TemporaryFile, TemporaryFiles};
+use lc_sql_txn::{TemporaryFile, TemporaryFiles};
 use lc_sql_types::{Error, Result, bail, error};
 
 /// A file has a name only between two system calls.

@@ -38,8 +38,13 @@ struct SessionThread(MemoryServer, std::thread::Thread);
 impl MemoryServer {
     /// A server whose statements share `memory_bytes`.
     pub fn new(clock: impl Clock, random: impl Random, memory_bytes: usize) -> MemoryServer {
+        MemoryServer::with_engine(clock, random, Engine::new(memory_bytes))
+    }
+
+    /// A server with other limits.
+    pub fn with_engine(clock: impl Clock, random: impl Random, engine: Engine) -> MemoryServer {
         MemoryServer(Arc::new(Shared {
-            engine: Arc::new(Engine::new(memory_bytes)),
+            engine: Arc::new(engine),
             databases: Mutex::new([new_database("postgres", 5)].into()),
             next_number: AtomicU32::new(lc_sql_types::FIRST_USER_OID),
             clock: Box::new(clock),

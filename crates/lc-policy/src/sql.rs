@@ -39,6 +39,10 @@ pub enum SqlKey {
 impl SqlKey {
     /// The map of descriptors.
     pub const SCHEMA: SqlKey = SqlKey::Map(0);
+    /// The blocks of a large commit that are not folded into their maps yet.
+    pub const OVERLAY: SqlKey = SqlKey::Map(5);
+    /// The record that commits those blocks.
+    pub const OVERLAY_STATE: SqlKey = SqlKey::Map(6);
 
     /// Its stored form.
     pub fn in_table(self, table: &str) -> Vec<u8> {

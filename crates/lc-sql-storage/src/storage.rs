@@ -36,6 +36,8 @@ pub struct NodeStorage {
     keys: BTreeMap<StorageId, Arc<[u8]>>,
     /// [`lc_db::Versions::term`], as of the last [`Storage::term`].
     terms: BTreeMap<Partition, Arc<AtomicU64>>,
+    /// [`lc_db::Versions::overlay_changed`], by the partition's number.
+    overlay_changes: Vec<Option<Arc<AtomicU64>>>,
     /// The size of the entries whose commit this session has not awaited.
     bytes_in_flight: usize,
 }
@@ -59,6 +61,7 @@ impl NodeStorage {
             tables,
             keys,
             terms,
+            overlay_changes: Vec::new(),
             bytes_in_flight: 0,
         }
     }
@@ -316,6 +319,19 @@ impl Storage for NodeStorage {
 
     fn oldest_version(&mut self) -> Result<u64, Fault> {
         self.versions(Partition::MAIN, Read::Eventual, |versions| versions.oldest)
+    }
+
+    fn overlay_changed(&mut self, partition: Partition) -> Result<Option<u64>, Fault> {
+        let number = |shared: &AtomicU64| Some(shared.load(Ordering::Relaxed)).filter(|number| *number != u64::MAX);
+        let slot = usize::from(partition.0);
+        if let Some(known) = self.overlay_changes.get(slot).and_then(|shared| number(shared.as_ref()?)) {
+            return Ok(Some(known));
+        }
+        // The partition may have a new history.
+        self.check_readable(partition)?;
+        let shared = self.versions(partition, Read::Eventual, |versions| versions.overlay_changed.clone())?;
+        self.overlay_changes.resize(self.overlay_changes.len().max(slot + 1), None);
+        Ok(number(self.overlay_changes[slot].insert(shared)))
     }
 
     fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {

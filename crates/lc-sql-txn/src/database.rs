@@ -160,7 +160,7 @@ impl Database {
         for (attempt, value) in records(storage, At::Committed, StorageId::PREPARED.in_partition(term.0), &[])? {
             let (owner, locks) = (self.new_owner(0), Vec::<Lock>::decode(value)?);
             for (name, mode) in &locks {
-                primary.locks.lock().request(name, Claim { owner, mode: *mode, outlasts_transaction: false });
+                primary.locks.lock().inherit(name, Claim { owner, mode: *mode, outlasts_transaction: false });
             }
             primary.prepared.lock().insert(attempt, Prepared { owner, locks, wall_ms: 0 });
         }
@@ -200,8 +200,16 @@ impl Primary {
         self.locks.lock().release(name, claim);
     }
 
+    /// Releases an owner's spilled locks from a number on, and returns whether it has others.
+    pub(crate) fn release_spilled(&self, owner: Owner, kept: u64) -> bool {
+        // This copy closes the files without the table's mutex.
+        let _files = self.locks.lock().spilled_by(owner);
+        self.locks.lock().release_spilled(owner, kept)
+    }
+
     pub(crate) fn release_prepared(&self, attempt: &[u8]) {
         let Some(Prepared { owner, locks, .. }) = self.prepared.lock().remove(attempt) else { return };
+        self.release_spilled(owner, 0);
         for (name, mode) in locks {
             self.release(&name, Claim { owner, mode, outlasts_transaction: false });
         }

@@ -15,12 +15,15 @@ mod history;
 mod lock_mode;
 mod locks;
 mod memory;
+mod overlay;
 mod partition;
 mod peers;
 mod range;
 mod read_set;
+mod spill;
 mod state;
 mod storage;
+mod store;
 mod stored_maps;
 mod transaction;
 
@@ -28,10 +31,12 @@ pub use database::Database;
 pub use fault::{Fault, PrimaryFault};
 pub use lock_mode::LockMode;
 pub use locks::{LockInfo, LockName, LockWait, WaitInfo, Waiter};
-pub use memory::MemoryStorage;
+pub use memory::{MemoryFiles, MemoryStorage};
+pub use overlay::{OverlayBlock, is_overlay_committed};
 pub use partition::{Partition, Partitions, Place};
 pub use peers::{PeerLink, Peers};
 pub use range::{Direction, KeyRange, Page, after_prefix};
+pub use spill::{Spill, TemporaryFile, TemporaryFiles};
 pub use state::{CommitId, SequenceState};
 pub use storage::{
     At, Change, Format, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write,

@@ -1,5 +1,7 @@
 //! The locks of one partition, with fair queues. A deadlock within it is found by the request that would complete it.
 
+mod spilled;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,6 +12,8 @@ use smallvec::SmallVec;
 
 use crate::deadlock::{Wait, WaitGraph, WaitId};
 use crate::{LockMode, Partition, StorageId};
+pub(crate) use spilled::RowLock;
+use spilled::Spilled;
 
 /// How one session's thread waits.
 pub trait Waiter: Send + Sync {
@@ -58,6 +62,24 @@ impl LockName {
         let LockName::Key(id, key) = self else { return None };
         let oid = key.strip_prefix(&[HOLDERS]).filter(|_| id.base() == StorageId::STATE)?;
         oid.try_into().ok().map(u32::from_be_bytes)
+    }
+
+    /// In a prepared record, it stands for the locks on all keys of a map.
+    pub(crate) fn all_keys_of(storage: StorageId) -> LockName {
+        let state = StorageId::STATE.in_partition(storage.partition());
+        LockName::key(state, &[&[ALL_KEYS][..], &storage.0.to_be_bytes()].concat())
+    }
+
+    /// The reverse of [`LockName::all_keys_of`].
+    pub(crate) fn locked_map(&self) -> Option<StorageId> {
+        let LockName::Key(id, key) = self else { return None };
+        let map = key.strip_prefix(&[ALL_KEYS]).filter(|_| id.base() == StorageId::STATE)?;
+        map.try_into().ok().map(|map| StorageId(u64::from_be_bytes(map)))
+    }
+
+    /// The map and the key, if it locks a row or an index entry.
+    pub(crate) fn row(&self) -> Option<(StorageId, &[u8])> {
+        if let LockName::Key(id, key) = self { id.is_of_rows().then_some((*id, key)) } else { None }
     }
 
     /// The partition in which it is locked, unless the request names one.
@@ -214,12 +236,28 @@ pub(crate) struct LockTable {
     applied: BTreeSet<Owner>,
     /// The names from [`LockName::holders_of`] that exist.
     awaited_objects: Vec<LockName>,
+    /// The locks on rows that large transactions keep in files.
+    spilled: BTreeMap<Owner, Spilled>,
     memory_bytes: usize,
 }
 
 impl LockTable {
     /// Grants a lock if it is free.
-    pub(crate) fn request(&mut self, name: &LockName, claim: Claim) -> Requested {
+    #[inline]
+    pub(crate) fn request(&mut self, name: &LockName, claim: Claim) -> Result<Requested> {
+        let answer = if self.spilled.is_empty() { None } else { self.check_spilled(name, claim)? };
+        Ok(answer.unwrap_or_else(|| self.request_in_memory(name, claim)))
+    }
+
+    /// Takes a lock of a prepared record.
+    pub(crate) fn inherit(&mut self, name: &LockName, claim: Claim) {
+        match name.locked_map() {
+            Some(storage) => self.spilled.entry(claim.owner).or_default().lock_all_keys(storage),
+            None => _ = self.request_in_memory(name, claim),
+        }
+    }
+
+    fn request_in_memory(&mut self, name: &LockName, claim: Claim) -> Requested {
         if let Some(oid) = name.awaited_object() {
             self.copy_holders(oid, name);
         }
@@ -245,16 +283,21 @@ impl LockTable {
     fn copy_holders(&mut self, oid: u32, name: &LockName) {
         let holders = self.locks.get(&LockName::Object(oid)).into_iter().flat_map(|lock| &lock.holders);
         let claims = Vec::from_iter(holders.filter(|it| it.mode.conflicts_with(LockMode::Exclusive)).copied());
-        for claim in claims {
-            if !self.locks.contains_key(name) {
-                self.memory_bytes += name.memory_bytes();
-            }
-            let holders = &mut self.locks.entry(name.clone()).or_default().holders;
-            holders.extend((!holders.contains(&claim)).then_some(claim));
-        }
+        claims.into_iter().for_each(|claim| _ = self.add_holder(name, claim));
         if self.locks.contains_key(name) && !self.awaited_objects.contains(name) {
             self.awaited_objects.push(name.clone());
         }
+    }
+
+    /// Records a claim that is valid already. False if the table has it.
+    fn add_holder(&mut self, name: &LockName, claim: Claim) -> bool {
+        if !self.locks.contains_key(name) {
+            self.memory_bytes += name.memory_bytes();
+        }
+        let holders = &mut self.locks.entry(name.clone()).or_default().holders;
+        let is_new = !holders.contains(&claim);
+        holders.extend(is_new.then_some(claim));
+        is_new
     }
 
     fn copy_of(&self, name: &LockName) -> Option<LockName> {
@@ -272,6 +315,7 @@ impl LockTable {
         waiter: Arc<dyn Waiter>,
         now_ms: u64,
     ) -> Result<()> {
+        self.restore_holders(name)?;
         let lock = self.locks.get_mut(name).ok_or_else(|| Error::internal("a refused lock has no holder"))?;
         lock.queue.insert(lock.place_in_queue(claim.owner), Queued { claim, is_out_of_turn: false });
         self.wait_count += 1;
@@ -414,5 +458,7 @@ pub(crate) fn deadlock() -> Error {
 
 /// The first byte of the names from [`LockName::holders_of`].
 const HOLDERS: u8 = b'h';
+/// The same for [`LockName::all_keys_of`].
+const ALL_KEYS: u8 = b'k';
 /// A larger table returns its memory when it becomes sparse.
 const CAPACITY_KEPT: usize = 4096;

@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 
 use crate::{
     At, Change, Direction, Fault, Format, KeyRange, Page, Partition, Partitions, Place, PrimaryFault, Storage,
-    StorageId, Term, Version, Wanted, Write,
+    StorageId, TemporaryFile, TemporaryFiles, Term, Version, Wanted, Write,
 };
 
 /// A [`Storage`] with every possible partition. Its clones share their rows.
@@ -30,6 +30,7 @@ struct Maps {
     refusals: BTreeMap<Partition, u32>,
     number: u64,
     schema: u64,
+    overlay_changed: u64,
     pin: Arc<()>,
     /// The earlier versions that may be in use.
     pins: VecDeque<(u64, Weak<()>)>,
@@ -83,6 +84,8 @@ impl Maps {
             }
             if storage == StorageId::SCHEMA {
                 self.schema = self.number;
+            } else if storage.base() == StorageId::OVERLAY_STATE {
+                self.overlay_changed = self.number;
             }
         }
         let oldest = self.oldest();
@@ -158,6 +161,10 @@ impl Storage for MemoryStorage {
         Ok(self.0.write().oldest())
     }
 
+    fn overlay_changed(&mut self, _: Partition) -> Result<Option<u64>, Fault> {
+        Ok(Some(self.0.read().overlay_changed))
+    }
+
     fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         Ok(self.0.read().maps.get(&storage).and_then(|map| visible(map.get(key)?, at).cloned()))
     }
@@ -204,5 +211,26 @@ impl Storage for MemoryStorage {
     /// It has no clock, so each write counts as a millisecond.
     fn wall_ms(&self) -> u64 {
         self.0.read().number
+    }
+}
+
+/// [`TemporaryFiles`] in memory.
+pub struct MemoryFiles;
+
+impl TemporaryFiles for MemoryFiles {
+    fn create(&self) -> lc_sql_types::Result<Box<dyn TemporaryFile>> {
+        Ok(Box::new(Vec::<Vec<u8>>::new()))
+    }
+}
+
+impl TemporaryFile for Vec<Vec<u8>> {
+    fn append(&mut self, block: &[u8]) -> lc_sql_types::Result<()> {
+        self.push(block.to_vec());
+        Ok(())
+    }
+
+    fn read(&self, number: usize, into: &mut Vec<u8>) -> lc_sql_types::Result<()> {
+        into.clone_from(&self[number]);
+        Ok(())
     }
 }

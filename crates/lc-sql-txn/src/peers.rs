@@ -123,6 +123,15 @@ pub(crate) enum Request {
     },
     /// The result is a list of [`Wait`].
     Waits,
+    /// Writes or removes blocks of the overlay, whose lock the coordinator has.
+    Stage {
+        blocks: Vec<OwnedChange>,
+    },
+    /// Folds these blocks, or else some others. The result is whether the overlay remains.
+    Fold {
+        names: Vec<Bytes>,
+        position: Bytes,
+    },
 }
 
 pub(crate) enum Reply {
@@ -141,6 +150,8 @@ tagged!(Request {
     8 => [Task { task, changes, created, position }] task changes created position;
     9 => [LockFor { coordinator, locks, timeout_ms }] coordinator locks timeout_ms;
     10 => [Waits];
+    11 => [Stage { blocks }] blocks;
+    12 => [Fold { names, position }] names position;
 });
 tagged!(Reply {
     1 => [Done { position, result }] position result;

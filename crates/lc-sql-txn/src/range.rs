@@ -58,6 +58,10 @@ impl KeyRange {
         self.end.as_ref().is_some_and(|end| *end <= self.start)
     }
 
+    pub(crate) fn contains(&self, key: &[u8]) -> bool {
+        *self.start <= *key && self.end.as_deref().is_none_or(|end| key < end)
+    }
+
     pub(crate) fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         (Bound::Included(&self.start), self.end.as_deref().map_or(Bound::Unbounded, Bound::Excluded))
     }
@@ -140,6 +144,92 @@ impl Page {
 
     pub(crate) fn stop_after(&mut self, key: &[u8], direction: Direction) {
         self.edge = Some(if direction == Direction::Forward { [key, &[0]].concat() } else { key.to_vec() });
+    }
+}
+
+impl Page {
+    /// Applies sorted changes, which are within what the page covers. It ends earlier if they fill it.
+    pub(crate) fn merge<'a>(
+        &mut self,
+        changes: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>,
+        direction: Direction,
+        spare: &mut Page,
+    ) {
+        let mut changes = changes.peekable();
+        if changes.peek().is_none() {
+            return;
+        }
+        std::mem::swap(self, spare);
+        self.reset(spare.rows_max());
+        self.edge = spare.edge.take();
+        let mut stored = spare.rows().map(|(key, value)| (key, Some(value))).peekable();
+        loop {
+            let order = match (changes.peek(), stored.peek()) {
+                (Some(change), Some(stored)) => direction.compare(change.0, stored.0),
+                (Some(_), None) => Ordering::Less,
+                (None, _) => Ordering::Greater,
+            };
+            let replaced = stored.next_if(|_| order.is_ge());
+            let Some((key, value)) = changes.next_if(|_| order.is_le()).or(replaced) else { return };
+            if value.is_some_and(|value| !self.push(key, value)) {
+                return self.stop_after(key, direction);
+            }
+        }
+    }
+}
+
+/// Consecutive changes of a map, in the order of a scan.
+#[derive(Default, Debug)]
+pub(crate) struct ChangePage {
+    page: Page,
+    has_values: Vec<bool>,
+}
+
+impl ChangePage {
+    pub fn reset(&mut self, rows_max: usize) {
+        self.page.reset(rows_max);
+        self.has_values.clear();
+    }
+
+    pub fn rows_max(&self) -> usize {
+        self.page.rows_max
+    }
+
+    /// False if the page is full now.
+    pub fn push(&mut self, key: &[u8], value: Option<&[u8]>) -> bool {
+        self.has_values.push(value.is_some());
+        self.page.push(key, value.unwrap_or_default())
+    }
+
+    pub fn stop_after(&mut self, key: &[u8], direction: Direction) {
+        self.page.stop_after(key, direction);
+    }
+
+    /// See [`Page::edge`].
+    pub fn edge(&self) -> Option<&[u8]> {
+        self.page.edge.as_deref()
+    }
+
+    pub fn changes(&self) -> impl Iterator<Item = (&[u8], Option<&[u8]>)> {
+        self.page.rows().zip(&self.has_values).map(|((key, value), has_value)| (key, has_value.then_some(value)))
+    }
+
+    /// Fills an empty page with the first rows of the range that these changes were read from. `scan` reads the
+    /// unchanged rows of a part of it.
+    pub fn apply<E>(
+        &self,
+        (range, direction): (&KeyRange, Direction),
+        (page, spare): (&mut Page, &mut Page),
+        scan: impl FnOnce(&KeyRange, &mut Page) -> Result<(), E>,
+    ) -> Result<(), E> {
+        let range = range.before(self.edge(), direction);
+        if !range.is_empty() {
+            scan(&range, page)?;
+        }
+        let covered = range.before(page.edge.as_deref(), direction);
+        page.edge = page.edge.take().or_else(|| self.page.edge.clone());
+        page.merge(self.changes().take_while(|(key, _)| covered.contains(key)), direction, spare);
+        Ok(())
     }
 }
 

@@ -46,7 +46,7 @@ pub(crate) struct Footprint {
 
 impl Footprint {
     pub(crate) fn writes_to(&self, storage: StorageId, range: &KeyRange) -> bool {
-        self.writes.map(storage).is_some_and(|map| map.range(range, u64::MAX).next().is_some())
+        self.writes.map(storage).is_some_and(|map| map.has_write_in(range))
     }
 }
 

@@ -24,6 +24,20 @@ impl StorageId {
     pub const PREPARED: StorageId = StorageId(2);
     /// Takes the names of erased rows. A node lists their hashes where restores find them, and leaves the map empty.
     pub const ERASED: StorageId = StorageId(4);
+    /// The changes of a large commit, until they are folded into their maps.
+    pub const OVERLAY: StorageId = StorageId(5);
+    /// One record, which says whether those changes are committed.
+    pub const OVERLAY_STATE: StorageId = StorageId(6);
+
+    /// Whether it has the rows of a table or the entries of an index.
+    pub(crate) fn is_of_rows(self) -> bool {
+        self.base().0 >= 16
+    }
+
+    /// Whether its writes may go to files and to an overlay. Those of other maps are always in the commit's entry.
+    pub(crate) fn can_spill(self) -> bool {
+        self.is_of_rows() || self.base() == StorageId::PREVIOUS
+    }
 }
 
 /// How new a snapshot must be.
@@ -167,6 +181,10 @@ pub trait Storage {
 
     /// The main partition's number in the oldest version that is in use, or in the latest one.
     fn oldest_version(&mut self) -> Result<u64, Fault>;
+
+    /// A committed version after which no write has changed [`StorageId::OVERLAY_STATE`]; `None` until the last such
+    /// write is committed. Every read of rows asks for it, so it must be quick.
+    fn overlay_changed(&mut self, partition: Partition) -> Result<Option<u64>, Fault>;
 
     /// The value of a key.
     fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault>;

@@ -3,6 +3,8 @@
 mod commit;
 mod counters;
 mod deadlocks;
+mod held_locks;
+mod large_commit;
 mod locking;
 mod participant;
 mod previous;
@@ -18,7 +20,7 @@ mod two_phase;
 mod upkeep;
 mod writes;
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,10 +33,12 @@ use crate::fault::not_serializable;
 use crate::locks::Owner;
 use crate::read_set::ReadSet;
 use crate::state::StateKey;
+use crate::store::Store;
 use crate::{
-    Database, Fault, Format, Partition, Partitions, Place, PrimaryFault, Storage, StorageId, Version, Waiter, Write,
+    Database, Fault, Format, Partition, Partitions, Place, PrimaryFault, Spill, Storage, StorageId, Version, Waiter,
+    Write,
 };
-use locking::HeldLocks;
+use held_locks::HeldLocks;
 use read_locks::ReadLocks;
 use remote::Links;
 use remote_locks::Deferred;
@@ -71,7 +75,10 @@ pub struct Savepoint {
 /// A session's current transaction. The next one begins when this one is committed or rolled back.
 pub struct Transaction {
     database: Arc<Database>,
-    storage: RefCell<Box<dyn Storage>>,
+    storage: RefCell<Store>,
+    spill: OnceCell<Spill>,
+    /// The partitions in which the last commit has left an overlay.
+    unfolded: Cell<Partitions>,
     waiter: Arc<dyn Waiter>,
     owner: Owner,
     lock_timeout: Cell<Option<Duration>>,
@@ -140,7 +147,9 @@ impl Transaction {
         Transaction {
             owner: database.new_owner(session),
             database,
-            storage: RefCell::new(storage),
+            storage: RefCell::new(Store::new(storage)),
+            spill: OnceCell::new(),
+            unfolded: Cell::default(),
             waiter,
             lock_timeout: Cell::new(None),
             known_format: Cell::new(Format::Level14),
@@ -159,6 +168,15 @@ impl Transaction {
             buffer: RefCell::default(),
             progress: RefCell::default(),
         }
+    }
+
+    /// Lifts the limits on the size of the session's transactions, from format level 15 on.
+    pub fn set_spill(&self, spill: Spill) {
+        _ = self.spill.set(spill);
+    }
+
+    fn usable_spill(&self) -> Result<Option<&Spill>> {
+        Ok(if self.spill.get().is_some() && self.has_all_lock_modes()? { self.spill.get() } else { None })
     }
 
     /// Call this before the transaction's first snapshot.
@@ -249,7 +267,7 @@ impl Transaction {
     pub fn savepoint(&self) -> Savepoint {
         let position = self.buffer.borrow_mut().advance();
         self.progress.borrow_mut().savepoints.push(position);
-        Savepoint { position, locks: self.locks.borrow().transaction.len(), read_locks: self.read_locks.borrow().len() }
+        Savepoint { position, locks: self.locks.borrow().next, read_locks: self.read_locks.borrow().len() }
     }
 
     /// Undoes the later writes, and releases the later locks and savepoints.
@@ -327,7 +345,7 @@ impl Transaction {
     /// Ties the transaction to the current primary of a partition, which must be this node.
     fn join(&self, partition: Partition) -> Result<Arc<Primary>> {
         if !self.progress.borrow().joined.contains(partition) {
-            let current = self.access(|storage| self.database.primary(partition, storage, &*self.waiter))?;
+            let current = self.access(|storage| self.database.primary(partition, &mut **storage, &*self.waiter))?;
             if partition != Partition::MAIN || !self.has_session_locks() {
                 self.primaries.borrow_mut().retain(|primary| primary.term.0 != partition);
                 self.primaries.borrow_mut().push(current);
@@ -396,14 +414,14 @@ impl Transaction {
     /// A write that is not the transaction's commit. Whatever becomes of it, the transaction is not committed.
     fn write_early(&self, partition: Partition, write: Write<'_>) -> Result<()> {
         let primary = self.join(partition)?;
-        self.access(|storage| match primary.write(storage, write) {
+        self.access(|storage| match primary.write(&mut **storage, write) {
             Err(Fault { primary: Some(PrimaryFault::OutcomeUnknown), .. }) => Err(Fault::lost()),
             outcome => outcome.inspect(|()| self.is_writer.set(true)),
         })
     }
 
-    fn access<T>(&self, run: impl FnOnce(&mut dyn Storage) -> std::result::Result<T, Fault>) -> Result<T> {
-        let outcome = run(&mut **self.storage.borrow_mut());
+    fn access<T>(&self, run: impl FnOnce(&mut Store) -> std::result::Result<T, Fault>) -> Result<T> {
+        let outcome = run(&mut self.storage.borrow_mut());
         outcome.map_err(|fault| self.report(fault))
     }
 

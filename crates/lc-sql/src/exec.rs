@@ -28,7 +28,6 @@ pub(crate) use footprint::Footprint;
 pub(crate) use locked_rows::LockedRows;
 use rows::Rows;
 pub(crate) use spill::{Spool, StoredRows};
-pub use spill::{TemporaryFile, TemporaryFiles};
 
 use crate::context::Context;
 use crate::memory::Reservation;

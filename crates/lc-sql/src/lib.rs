@@ -28,7 +28,6 @@ mod system;
 mod table;
 
 pub use access::{Access, Hashes, Use, roles_of};
-pub use exec::{TemporaryFile, TemporaryFiles};
 pub use schema::{FeedTable, Restrictions, Survival};
 pub use session::{
     Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats,

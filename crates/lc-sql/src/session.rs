@@ -91,6 +91,7 @@ impl Session {
     ) -> Result<Session> {
         let state = State::new(engine, database, host, thread, login)?;
         let txn = Transaction::new(state.database.txn.clone(), storage, state.process.clone(), state.pid);
+        state.engine.spill.iter().for_each(|spill| txn.set_spill(spill.clone()));
         settings::require_format(&txn, "client_encoding", Some(state.style().encoding.name()))?;
         let (portals, block, transferred, routing, residency, row) = Default::default();
         Ok(Session { portals, copy: None, block, transferred, routing, residency, row, state, txn: Rc::new(txn) })
@@ -182,6 +183,7 @@ impl Session {
         let mut activity = self.state.process.activity.lock();
         text[..end].clone_into(&mut activity.query);
         (activity.state, activity.query_micros) = ("active".into(), self.state.statement_micros);
+        (activity.progress, activity.copy) = (None, None);
         activity.transaction_micros = Some(self.state.transaction_micros);
     }
 

@@ -6,7 +6,7 @@
 /// Adds a row with the given columns, in the table's order. The others are NULL or, if they cannot be, zero.
 macro_rules! row {
     ($rows:ident; $($column:ident: $value:expr),+ $(,)?) => {{
-        let cells = &mut [$((stringify!($column), lc_sql_types::Value::from($value))),+];
+        let cells = &mut [$((stringify!($column).trim_start_matches("r#"), lc_sql_types::Value::from($value))),+];
         $rows.push(cells)?
     }};
 }
@@ -165,6 +165,7 @@ fn source(table: &str) -> Source {
         "pg_roles" => Other(cluster::roles),
         "pg_settings" => Other(cluster::settings),
         "pg_stat_activity" => Other(cluster::activity),
+        "pg_stat_progress_copy" => Other(cluster::copy_progress),
         "pg_stat_progress_create_index" => Other(cluster::index_progress),
         "pg_stat_statements" => Other(statements::statistics),
         "pg_user" => Other(cluster::users),

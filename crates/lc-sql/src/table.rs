@@ -10,6 +10,7 @@ mod attempt;
 mod backfill;
 mod build;
 mod bulk;
+mod check_queue;
 mod checks;
 mod children;
 mod erasure;
@@ -36,7 +37,8 @@ use lc_sql_types::{Result, bail};
 pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable};
 pub(crate) use backfill::Backfill;
 pub(crate) use build::{
-    build_index, has_label, rebuild_index, record_versions, rewrite, validate_constraint, validate_not_null,
+    build_index, has_label, rebuild_index, record_versions, require_unique_across_partitions, rewrite,
+    validate_constraint, validate_not_null,
 };
 pub(crate) use checks::{Deferred, DeferredMark, check_deferred, set_constraints};
 pub(crate) use children::child_partitions;

@@ -30,6 +30,8 @@ CREATE INDEX by_source ON transfers (source, id);
 CREATE INDEX by_name ON transfers (name) WHERE name ~ '^[[:xdigit:]]+$';
 CREATE TABLE visitors (name text PRIMARY KEY);
 CREATE TABLE receipts (name text);
+CREATE TABLE pages (id int PRIMARY KEY, edition int, body text);
+CREATE INDEX ON pages (edition);
 INSERT INTO accounts SELECT generate_series(0, {len(ACCOUNTS) - 1}), {OPENING_BALANCE}
 """
 LOCALITIES = """
@@ -48,6 +50,9 @@ DECLARE locked CURSOR FOR SELECT FROM accounts WHERE id IN ({}, {}) ORDER BY id 
 MOVE 1 IN locked; MOVE ALL IN locked
 """
 TRANSFERS = "SELECT concat_ws(' ', name, source, target, amount) FROM transfers"
+# Together they are too large for one entry. The last count is from the index.
+PAGE_COUNT = 1100
+PAGES = "SELECT count(*), count(DISTINCT edition), (SELECT count(*) FROM pages WHERE edition = (SELECT max(edition) FROM pages)) FROM pages"
 
 
 class Bank(Kind):
@@ -259,6 +264,8 @@ def problem(bank: Database, node: Server, read: str) -> str | None:
         lookups = [f"{TRANSFERS} WHERE source = {account} ORDER BY id" for account in range(len(ACCOUNTS))]
         assert "by_source" in str(column(f"EXPLAIN {lookups[0]}")), "the lookup does not use the index"
         indexed = [transfer for lookup in lookups for transfer in column(lookup)]
+        pages = connection.execute(PAGES).fetchone()
+    assert pages in ((0, 0, 0), (PAGE_COUNT, 1, PAGE_COUNT)), f"{node} has a part of a large transaction: {pages}"
     assert sorted(indexed) == sorted(transfers), f"at {node}, the index has {indexed} and the table {transfers}"
     assert len(set(transfers)) == len(transfers), f"{node} has a transfer twice: {transfers}"
     assert sum(map(int, balances)) == OPENING_BALANCE * len(ACCOUNTS), f"{node} has the balances {balances}"

@@ -1,4 +1,4 @@
-"""Erasing SQL rows, and restoring one table into the running cluster."""
+"""Erasing SQL rows, large transactions, and restoring one table into the running cluster."""
 
 from contextlib import suppress
 
@@ -20,6 +20,20 @@ def erase_row(run: Run) -> None:
     run.model.erased_visitors.add(name)
     run.until(f"{node} lacks the erased row", lambda: bank.check_visitors(run, node))
     wait_for_erasure(run, "export", *backup_options(run))
+
+
+@step(when=bank.serving_nodes, during_faults=True, weight=2)
+def replace_all_pages(run: Run) -> None:
+    """One transaction writes more than an entry holds."""
+    node, edition = run.sql_random.choice(bank.serving_nodes(run)), next(run.numbers)
+    pages = f"SELECT id, {edition}, repeat(md5(id::text), 400) FROM generate_series(1, {bank.PAGE_COUNT}) id"
+    bank.administer(run, node, "bank", f"INSERT INTO pages {pages} ON CONFLICT (id) DO UPDATE SET edition = {edition}")
+
+    def check() -> None:
+        with bank.session(node) as connection:
+            assert connection.execute("SELECT DISTINCT edition FROM pages").fetchall() == [(edition,)]
+
+    run.until(f"{node} answers a read of the pages", check)
 
 
 @step(when=lambda run: run.model.bank, weight=2)

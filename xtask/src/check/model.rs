@@ -46,6 +46,7 @@ const SHORT: &[&[&str]] = &[
     &["--model=sql", "check", "part=parents"],
     &["--model=sql", "check", "part=deadlocks", "faults=4"],
     &["--model=sql", "check", "part=backdating"],
+    &["--model=sql", "check", "part=overlays"],
     &["--model=sql", "break", "all"],
 ];
 

@@ -228,6 +228,7 @@ impl Feed {
         }
         match self.cursor.mode {
             _ if !self.records.is_empty() => Ok(self.read_records(member, may_show)),
+            Mode::SnapshotDue if self.decode_tables.is_some() => Ok(self.begin_database_snapshot(member)),
             Mode::SnapshotDue => Ok(self.announce(member, Event::SnapshotBegins, Mode::Snapshot(0))),
             Mode::SnapshotSent => Ok(self.announce(member, Event::SnapshotEnds, Mode::Records)),
             _ if self.decode_tables.is_some() => self.follow_database(member),
@@ -272,7 +273,7 @@ impl Feed {
         if !member.state_transfer.is_even() {
             return Ok(Some("this node is copying records from another node".to_owned()));
         }
-        if !cursor.passed.covers_all(&begins_after(&member.write_path.journal, &member.state_transfer.adopted)) {
+        if !has_entries_after(member, &cursor.passed) {
             return Err(FeedError::expired(GAP));
         }
         let is_behind =
@@ -468,6 +469,11 @@ fn held_table<'a>(member: &Member, tables: &'a Tables, name: &str) -> Result<&'a
     let table = tables.named(name).ok_or_else(|| FeedError::NoSuchTable(name.to_owned()))?;
     let region = &member.settings.region;
     if table.is_held_in(region) { Ok(table) } else { Err(lc_db::Error::elsewhere(table, region).into()) }
+}
+
+/// Whether the journal has every applied entry that a vector does not cover.
+fn has_entries_after(member: &Member, passed: &VersionVector) -> bool {
+    passed.covers_all(&begins_after(&member.write_path.journal, &member.state_transfer.adopted))
 }
 
 fn has_readable_rows(member: &Member) -> bool {

@@ -1,9 +1,11 @@
 //! Committed versions of SQL databases, for readers that must not wait for writers.
 //!
 //! The rows always have the latest values. Each partition's history numbers its entries (history.rs), and keeps the
-//! values that they have replaced (images.rs). A read combines both (reads.rs). docs/internals/sql-storage.md has the
+//! values that they have replaced (images.rs). A read combines both (reads.rs). Long reads get their own
+//! copy of both (frozen.rs). docs/internals/sql-storage.md has the
 //! reasons.
 
+mod frozen;
 mod history;
 mod images;
 mod reads;
@@ -76,6 +78,9 @@ impl Histories {
                 && let Some(history) = self.partitions.get_mut(table)
             {
                 history.add_entry(self.last_number, entry, origin, parsed == SqlKey::SCHEMA);
+                if parsed == SqlKey::OVERLAY_STATE {
+                    history.note_overlay_change();
+                }
                 // A deletion may remove rows in bulk, without reading them.
                 if is_unpublished || !ops.iter().all(|op| matches!(op, Op::Put { .. } | Op::Remove { .. })) {
                     history.replace_map(key);
@@ -148,10 +153,30 @@ fn advance_each(member: &mut Member) {
             is_durable && member.tables.named(table).is_some() && dot.seq <= member.committed_upto(table, dot.replica)
         });
     }
+    freeze_long_reads(member, &mut partitions);
     if partitions.values().map(History::bytes).sum::<usize>() > IMAGE_BYTES_MAX {
         partitions.values_mut().max_by_key(|history| history.bytes()).into_iter().for_each(History::expire_oldest);
     }
     member.records.histories.partitions = partitions;
+}
+
+/// Keeps old versions on the disk instead of in memory, for as long as the disk has space.
+fn freeze_long_reads(member: &mut Member, partitions: &mut BTreeMap<Vec<u8>, History>) {
+    if member.space().is_low() {
+        return partitions.values_mut().for_each(History::expire_frozen);
+    }
+    let (records, bytes) = (&mut member.records, member.settings.images_before_freeze_bytes);
+    let count: usize = partitions.values().map(History::frozen_count).sum();
+    // A read of rows in a bucket would wait for the network under the node's lock.
+    if let Some(history) = partitions.values_mut().find(|history| history.is_held_back(bytes))
+        && count < FROZEN_MAX
+        && !records.is_remote
+        && records.missing.is_empty()
+        && records.table.can_add_layer()
+        && let Ok(rows) = records.table.snapshot()
+    {
+        history.freeze(rows);
+    }
 }
 
 /// Whether the rows are the result of exactly the applied entries.
@@ -162,3 +187,5 @@ fn has_whole_rows(member: &Member, table: &str) -> bool {
 
 /// For all databases of a node: about a million changed rows.
 const IMAGE_BYTES_MAX: usize = 256 << 20;
+/// Each keeps its images, and the rows that were not flushed at its time.
+const FROZEN_MAX: usize = 4;

@@ -102,6 +102,23 @@ pub enum Mistake {
     ReaderMissesBackdated,
     /// backdating: a writer that is backdated itself does so
     BackdatedMissesBackdated,
+
+    /// overlays: a later commit does not fold the blocks of its keys first
+    WriterSkipsFold,
+    /// overlays: two sessions fold one block at once
+    FoldNotLocked,
+    /// overlays: a fold keeps no before-images
+    FoldWithoutImages,
+    /// overlays: only reads of rows look into the overlay, and not those of an index
+    IndexWithoutOverlay,
+    /// overlays: a read looks into the map first
+    MapReadBeforeOverlay,
+    /// overlays: the overlay ends before its last fold
+    OverlayEndsEarly,
+    /// overlays: the blocks of a committed overlay count as abandoned
+    CommittedBlocksRemoved,
+    /// overlays: a new primary does not continue the fold
+    FoldNotContinued,
 }
 
 impl Weakening for Mistake {
@@ -131,6 +148,14 @@ impl Weakening for Mistake {
             Self::BackdatedPastReaders | Self::ReaderMissesBackdated | Self::BackdatedMissesBackdated => {
                 "part=backdating"
             }
+            Self::WriterSkipsFold
+            | Self::FoldNotLocked
+            | Self::FoldWithoutImages
+            | Self::IndexWithoutOverlay
+            | Self::MapReadBeforeOverlay
+            | Self::OverlayEndsEarly
+            | Self::CommittedBlocksRemoved
+            | Self::FoldNotContinued => "part=overlays",
             _ => "part=commit",
         }
     }

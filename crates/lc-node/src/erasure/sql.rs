@@ -51,8 +51,9 @@ async fn is_left(node: &Node, erasure: &Erasure, remains: SqlRemains, key: &[u8]
     Ok(is_left)
 }
 
-const KINDS: [(SqlRemains, &str); 3] = [
+const KINDS: [(SqlRemains, &str); 4] = [
     (SqlRemains::Receipts, "stored replies"),
     (SqlRemains::Garbage, "dropped tables, which an open transaction may still use"),
     (SqlRemains::Locks, "the locks of prepared transactions"),
+    (SqlRemains::Overlay, "the rows that a large transaction has replaced"),
 ];

@@ -71,10 +71,14 @@ impl Database {
         self.storage.write(term, Write::Commit(&[change])).expect("written");
     }
 
-    fn session(&mut self) -> Session {
+    fn session(&self) -> Session {
+        Database::session_of(self.server.clone())
+    }
+
+    fn session_of(mut server: MemoryServer) -> Session {
         let startup =
             Startup { user: "default".into(), database: "postgres".into(), settings: vec![], is_encrypted: false };
-        self.server.open(startup).expect("a session").0
+        server.open(startup).expect("a session").0
     }
 }
 
@@ -153,6 +157,36 @@ fn a_repair_fails_until_the_duplicates_are_gone() {
     session.repair_index(*oid).expect("rebuilt");
     assert_eq!(session.unusable_indexes().expect("a list"), []);
     assert_eq!(database.error("INSERT INTO t VALUES (3, 'BO')"), "23505");
+}
+
+#[test]
+fn the_repair_of_a_large_table_neither_waits_in_front_of_writers_nor_leaves_a_copy() {
+    let mut database = Database::new(
+        Format::Level15,
+        "CREATE TABLE t (id int, name text); CREATE UNIQUE INDEX i ON t (ltrim(name), lower(''));
+         INSERT INTO t SELECT n, 'a' || n FROM generate_series(1, 5000) n UNION ALL SELECT 0, 'A1'",
+    );
+    database.replace("ltrim", "lower");
+    database.replace(&RuleSet::Unicode.version(), "10.0.0");
+    let [(oid, _)] = database.session().unusable_indexes().expect("a list")[..] else { panic!("one index is stale") };
+    assert_eq!(database.session().repair_index(oid).expect_err("duplicates").state, SqlState::UNIQUE_VIOLATION);
+    let indexes = "SELECT count(*) FROM pg_index WHERE indrelid = 't'::regclass";
+    assert_eq!(database.rows(indexes), json!([["1"]]));
+    database.rows("DELETE FROM t WHERE id = 0");
+    let mut old = Connection::open(&database.server, "postgres");
+    old.run("BEGIN; DELETE FROM t WHERE id = 2", "");
+    let server = database.server.clone();
+    std::thread::scope(|scope| {
+        let repair = scope.spawn(move || Database::session_of(server).repair_index(oid));
+        while database.rows("SELECT count(*) FROM pg_locks WHERE NOT granted") == json!([["0"]]) {}
+        database.rows("SET lock_timeout = 100; DELETE FROM t WHERE id = 3");
+        old.run("COMMIT", "");
+        repair.join().expect("no panic").expect("rebuilt");
+    });
+    assert_eq!(database.rows(indexes), json!([["1"]]));
+    assert!(database.uses_index("SELECT id FROM t WHERE lower(name) = 'a7'"));
+    database.rows("INSERT INTO t VALUES (2, 'A2'), (3, 'A3')");
+    assert_eq!(database.error("INSERT INTO t VALUES (4, 'A4')"), "23505");
 }
 
 #[test]

@@ -42,8 +42,19 @@ fn a_weakened_isolation_level_is_found() {
     assert_found(SqlBug::SerializableWeakened, "serializable");
 }
 
+#[test]
+fn a_fold_that_overwrites_a_later_write_is_found() {
+    assert_found(SqlBug::FoldOverwritesLaterWrite, "balances");
+}
+
 mod long_form {
     use super::{SqlBug, assert_found};
+
+    #[test]
+    fn a_snapshot_that_sees_a_fold_or_misses_an_overlay_is_found() {
+        assert_found(SqlBug::SnapshotSeesFoldedRow, "balances");
+        assert_found(SqlBug::IndexMissesOverlay, "indexes");
+    }
 
     #[test]
     fn a_phantom_is_found() {

@@ -37,19 +37,24 @@ impl Transaction {
         self.progress.borrow_mut().savepoints.clear();
         self.progress.borrow_mut().created.values_mut().for_each(NewStorage::forget_readers);
         let (written, size) = (self.buffer.borrow().partitions(), self.buffer.borrow().size());
+        let bytes_max = self.spill.get().map_or(usize::MAX, |spill| spill.memory_bytes).min(FILL_BEFORE_COMMIT_BYTES);
         // A small commit is applied at once, and needs fewer before-images. New maps of other partitions must not
         // depend on the main one, which may be stored in more regions.
-        if size.commit_bytes > FILL_BEFORE_COMMIT_BYTES || !Partitions::MAIN.contains(written) {
+        if size.commit_bytes > bytes_max
+            || !Partitions::MAIN.contains(written)
+            || !self.buffer.borrow().spilled().is_empty()
+        {
             self.fill()?;
         }
         if let Some((id, reply)) = id {
             self.record_commit(id, reply, written)?;
         }
         self.update_markers();
+        let staged = self.stage()?;
         self.pack_previous();
         let reads = std::mem::take(&mut self.progress.borrow_mut().reads);
         let footprint = Arc::new(Footprint { reads, writes: self.buffer.borrow_mut().take_all() });
-        let outcome = self.write_entry(&footprint);
+        let outcome = self.write_entry(&footprint, staged);
         if self.isolation() == Isolation::Serializable {
             self.end_serializable_commit(outcome.is_ok() || self.progress.borrow().is_committed);
         }
@@ -60,6 +65,7 @@ impl Transaction {
         progress.created.clear();
         progress.uncommitted = None;
         self.is_writer.set(true);
+        self.unfolded.set(staged);
         // If this fails, the next primary finds the markers.
         if !progress.dropped.is_empty()
             && let Some(main) = self.joined(Partition::MAIN)
@@ -70,8 +76,8 @@ impl Transaction {
         outcome
     }
 
-    fn write_entry(&self, footprint: &Arc<Footprint>) -> Result<()> {
-        let (changes, written) = (footprint.writes.changes(), footprint.writes.partitions());
+    fn write_entry(&self, footprint: &Arc<Footprint>, staged: Partitions) -> Result<()> {
+        let (changes, written) = (footprint.writes.changes(staged), footprint.writes.partitions());
         let progress = self.progress.borrow();
         let is_ddl = footprint.writes.map(StorageId::SCHEMA).is_some()
             || !progress.created.is_empty()
@@ -90,16 +96,18 @@ impl Transaction {
         if self.isolation() == Isolation::Serializable {
             self.validate(footprint, is_ddl)?;
         }
+        // Only now, because the validation would take these folds for changes.
+        self.fold_before(&footprint.writes, staged)?;
         let others = self.locks.borrow().partitions() - anchor;
         if !others.is_empty() || followed.is_some_and(|(partition, _)| partition != anchor) {
             self.confirm()?;
             let silent = self.commit_anchored(anchor, &changes, if is_ddl { others } else { written - anchor })?;
             return super::two_phase::require_confirmed(silent & written);
-        } else if is_ddl || self.isolation() != Isolation::ReadCommitted {
-            return self.access(|storage| primary.write(storage, Write::Commit(&changes)));
+        } else if is_ddl || self.isolation() != Isolation::ReadCommitted || !staged.is_empty() {
+            return self.access(|storage| primary.write(&mut **storage, Write::Commit(&changes)));
         }
         let pass_locks_on = || primary.locks.lock().begin_commit_wait(self.owner);
-        let outcome = self.access(|storage| primary.write(storage, Write::Announced(&changes, &pass_locks_on)));
+        let outcome = self.access(|storage| primary.write(&mut **storage, Write::Announced(&changes, &pass_locks_on)));
         self.release_locks(0);
         primary.locks.lock().end_commit_wait(self.owner);
         outcome
@@ -125,7 +133,7 @@ impl Transaction {
             record.fence = record.fence.max(id.number.saturating_add(1));
             self.write_record(&id.key(), &mut record);
             let writes = self.buffer.borrow_mut().take_all();
-            self.write_early(self.home(), Write::Commit(&writes.changes())).map(|()| record.last)
+            self.write_early(self.home(), Write::Commit(&writes.changes(Partitions::NONE))).map(|()| record.last)
         };
         let outcome = fence().and_then(|last| {
             // The commit of an earlier request is finished, so its session need not wait for other partitions.

@@ -1,26 +1,16 @@
 //! A transaction's locks, and its waits for them.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use lc_sql_types::{Error, Result, SqlState};
 use parking_lot::MutexGuard;
 
 use super::Transaction;
+use super::held_locks::Held;
 use crate::database::Primary;
-use crate::locks::{Claim, LockTable, Requested, WaitState, deadlock};
+use crate::locks::{Claim, LockTable, Requested, RowLock, WaitState, deadlock};
 use crate::peers::Lock;
 use crate::{Fault, Format, LockMode, LockName, LockWait, Partition, Partitions, StorageId};
-
-#[derive(Default)]
-pub(super) struct HeldLocks {
-    /// In the order in which they were granted.
-    pub transaction: Vec<(Partition, Lock)>,
-    /// Those of them that are on other nodes; no set is empty.
-    pub remote: BTreeMap<Partition, BTreeSet<Lock>>,
-    pub object_grants: u64,
-    memory_bytes: usize,
-}
 
 /// When a wait ends without the lock, apart from interrupts and deadlocks.
 #[derive(Clone, Copy, Default)]
@@ -28,27 +18,6 @@ pub(super) struct WaitLimit<'a> {
     pub timeout: Option<Duration>,
     /// Whether the coordinator has stopped waiting for this participant.
     pub is_abandoned: Option<&'a dyn Fn() -> bool>,
-}
-
-impl HeldLocks {
-    pub(super) fn partitions(&self) -> Partitions {
-        self.transaction.iter().map(|(partition, _)| *partition).collect()
-    }
-
-    pub(super) fn add_remote(&mut self, partition: Partition, locks: Vec<Lock>) {
-        self.object_grants += u64::from(locks.iter().any(|(name, _)| matches!(name, LockName::Object(_))));
-        self.remote.entry(partition).or_default().extend(locks.iter().cloned());
-        self.transaction.extend(locks.into_iter().map(|lock| (partition, lock)));
-    }
-
-    /// Forgets the transaction's locks in a partition, without releasing them.
-    pub(super) fn take_partition(&mut self, partition: Partition) -> Vec<Lock> {
-        let locks: Vec<Lock> = self.transaction.extract_if(.., |it| it.0 == partition).map(|(_, lock)| lock).collect();
-        if self.remote.remove(&partition).is_none() {
-            self.memory_bytes -= locks.iter().map(|(name, _)| name.memory_bytes()).sum::<usize>();
-        }
-        locks
-    }
 }
 
 impl Transaction {
@@ -132,9 +101,45 @@ impl Transaction {
     pub(super) fn lock_within(&self, partition: Partition, lock: Lock, limit: Option<WaitLimit<'_>>) -> Result<bool> {
         let requested = self.acquire(partition, &lock.0, self.claim(lock.1, false), limit)?;
         if requested == Requested::Granted {
-            self.locks.borrow_mut().transaction.push((partition, lock));
+            self.locks.borrow_mut().add(partition, lock);
+            self.limit_lock_memory()?;
         }
         Ok(requested != Requested::Refused)
+    }
+
+    /// Call this after a grant.
+    #[inline]
+    pub(super) fn limit_lock_memory(&self) -> Result<()> {
+        let is_due = self.spill.get().is_some_and(|spill| self.locks.borrow().new_bytes > spill.memory_bytes);
+        if is_due { self.spill_locks() } else { Ok(()) }
+    }
+
+    /// Moves the locks on rows to files. Other sessions can use the lock table while these are written.
+    #[cold]
+    fn spill_locks(&self) -> Result<()> {
+        self.locks.borrow_mut().new_bytes = 0;
+        let Some(spill) = self.usable_spill()? else { return Ok(()) };
+        let held = &mut *self.locks.borrow_mut();
+        held.forget_remote_rows();
+        for primary in self.primaries.borrow().iter() {
+            let is_moved = |it: &Held| it.partition == primary.term.0 && it.lock.0.row().is_some();
+            let locks: Vec<RowLock<'_>> = held
+                .listed
+                .iter()
+                .filter(|it| is_moved(it))
+                .map(|it| (&it.lock.0, it.lock.1, it.number as u64))
+                .collect();
+            if !locks.is_empty() {
+                let mut spilled = primary.locks.lock().spilled_by(self.owner);
+                spilled.add(&locks, spill, &*self.waiter)?;
+                // The files of merged runs are closed without the table's mutex.
+                let _replaced = primary.locks.lock().spill(self.owner, spilled, &locks);
+                held.memory_bytes -= locks.iter().map(|(name, ..)| name.memory_bytes()).sum::<usize>();
+                held.spilled |= primary.term.0;
+                held.listed.retain(|it| !is_moved(it));
+            }
+        }
+        Ok(())
     }
 
     pub(super) fn limit_of(&self, wait: LockWait) -> Option<WaitLimit<'static>> {
@@ -165,7 +170,7 @@ impl Transaction {
 
     /// Waits until no other transaction holds a lock exclusively, and does not keep it.
     pub fn wait_for_writer(&self, name: LockName) -> Result<()> {
-        let kept = self.locks.borrow().transaction.len();
+        let kept = self.locks.borrow().next;
         self.share_now(name).map(|()| self.release_locks(kept))
     }
 
@@ -173,7 +178,7 @@ impl Transaction {
     /// neither awaited nor kept waiting. It needs format level 15.
     pub fn wait_for_holders(&self, partitions: Partitions, oid: u32) -> Result<()> {
         for partition in partitions.iter() {
-            let kept = self.locks.borrow().transaction.len();
+            let kept = self.locks.borrow().next;
             self.lock(LockName::holders_of(partition, oid), LockMode::AccessExclusive, LockWait::Wait)?;
             self.release_locks(kept);
         }
@@ -188,20 +193,34 @@ impl Transaction {
         outcome
     }
 
-    /// Releases all but the transaction's first locks.
+    /// Releases the transaction's locks from a number on.
     pub(super) fn release_locks(&self, kept: usize) {
-        if kept < self.locks.borrow().transaction.len() {
-            let released = self.locks.borrow_mut().transaction.split_off(kept);
-            self.locks.borrow_mut().transaction.shrink_to(2 * kept + 64);
-            let mut remote = Partitions::NONE;
-            for (partition, lock) in released {
-                let was_remote = self.locks.borrow_mut().remote.get_mut(&partition).is_some_and(|it| it.remove(&lock));
-                if was_remote { remote |= partition } else { self.give_up(partition, &lock, false) }
-            }
-            // A link that is closed has released them already.
-            remote.iter().for_each(|partition| _ = self.send_release(partition));
-            self.locks.borrow_mut().remote.retain(|_, held| !held.is_empty());
+        let mut held = self.locks.borrow_mut();
+        if kept >= held.next {
+            return;
         }
+        let first = held.listed.partition_point(|it| it.number < kept);
+        let (mut released, spilled) = (held.listed.split_off(first), held.spilled);
+        held.listed.shrink_to(2 * first + 64);
+        (held.next, held.new_bytes) = (kept, if kept == 0 { 0 } else { held.new_bytes });
+        let mut remote: Partitions =
+            held.remote.iter_mut().filter_map(|(at, it)| it.truncate(kept).then_some(*at)).collect();
+        released.retain(|Held { partition, lock, .. }| {
+            let is_remote = held.remote.get_mut(partition).is_some_and(|it| it.listed.remove(lock));
+            remote |= if is_remote { (*partition).into() } else { Partitions::NONE };
+            !is_remote
+        });
+        drop(held);
+        for primary in spilled.iter().filter_map(|partition| self.joined(partition)) {
+            if !primary.release_spilled(self.owner, kept as u64) {
+                let held = &mut *self.locks.borrow_mut();
+                held.spilled = held.spilled - primary.term.0;
+            }
+        }
+        released.iter().for_each(|held| self.give_up(held.partition, &held.lock, false));
+        // A link that is closed has released them already.
+        remote.iter().for_each(|partition| _ = self.send_release(partition));
+        self.locks.borrow_mut().remote.retain(|_, held| held.count() > 0);
     }
 
     pub(super) fn give_up(&self, partition: Partition, (name, mode): &Lock, outlasts_transaction: bool) {
@@ -224,10 +243,14 @@ impl Transaction {
     ) -> Result<Requested> {
         let primary = self.join(partition)?;
         let mut table = primary.locks.lock();
-        if table.memory_bytes() > TABLE_BYTES_MAX && self.locks.borrow().memory_bytes > SESSION_BYTES_MIN {
-            return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory for locks; lock fewer rows at a time"));
+        let is_too_large = || self.locks.borrow().memory_bytes > SESSION_BYTES_MIN;
+        if table.memory_bytes() > TABLE_BYTES_MAX && is_too_large() {
+            MutexGuard::unlocked(&mut table, || self.spill_locks())?;
+            if is_too_large() {
+                return Err(Error::new(SqlState::OUT_OF_MEMORY, "out of memory for locks; lock fewer rows at a time"));
+            }
         }
-        let follows_uncommitted = match (table.request(name, claim), limit) {
+        let follows_uncommitted = match (table.request(name, claim)?, limit) {
             (Requested::Granted, _) => table.follows_uncommitted(name, claim),
             (Requested::Refused, Some(limit)) => self.await_grant(&primary, &mut table, name, claim, limit)?,
             (requested, _) => return Ok(requested),
@@ -292,7 +315,7 @@ impl Transaction {
 
 /// At format level 14 nobody sees a cycle through several partitions, so a wait that may be part of one ends after this.
 pub(super) const SPANNING_TIMEOUT: Duration = Duration::from_secs(5);
-/// About 700,000 row locks in one partition.
+/// About 700,000 row locks in the memory of one partition.
 const TABLE_BYTES_MAX: usize = 128 << 20;
 /// A session gets this much even if others have filled the table.
 const SESSION_BYTES_MIN: usize = 256 << 10;

@@ -25,7 +25,7 @@ impl Transaction {
     pub fn serve(&self, request: &[u8], has_next: &dyn Fn() -> bool) -> Served {
         let request = Request::decode(Bytes::copy_from_slice(request));
         let is_task = matches!(request, Ok(Request::Task { .. }));
-        self.progress.borrow_mut().participant_locks = Some(self.locks.borrow().transaction.len());
+        self.progress.borrow_mut().participant_locks = Some(self.locks.borrow().next);
         match request.and_then(|request| self.execute(request, has_next)) {
             Ok(task) if is_task => Served::Task(task),
             outcome => Served::Reply(self.reply(outcome)),
@@ -46,7 +46,7 @@ impl Transaction {
 
     /// Whether the transaction holds locks. A link without any may be closed while it is idle.
     pub fn has_locks(&self) -> bool {
-        !self.locks.borrow().transaction.is_empty()
+        !self.locks.borrow().is_empty()
     }
 
     fn execute(&self, request: Request, has_next: &dyn Fn() -> bool) -> Result<Bytes> {
@@ -80,6 +80,11 @@ impl Transaction {
             Request::Fill { changes } => {
                 self.write_early(home, Write::Fill(&borrowed(&changes).collect::<Vec<_>>()))?
             }
+            Request::Stage { blocks } => self.write_blocks(home, blocks)?,
+            Request::Fold { names, position } => {
+                self.access(|storage| storage.await_position(&position))?;
+                return Ok(self.fold(home, &names)?.encode());
+            }
             Request::Clear { maps, position } => {
                 self.access(|storage| storage.await_position(&position))?;
                 return Ok((!self.has_outdated_snapshots()? && self.clear(home, &maps)?).encode());
@@ -106,9 +111,12 @@ impl Transaction {
     fn grant_all(&self, locks: Vec<Lock>, limit: Option<WaitLimit<'_>>) -> Result<bool> {
         let home = self.home();
         for lock in locks {
+            // The coordinator counts each request, also for a lock that it has forgotten it holds.
+            let number = self.locks.borrow().next;
             if !self.lock_within(home, lock, limit)? {
                 return Ok(false);
             }
+            self.locks.borrow_mut().next = number + 1;
         }
         self.access(|storage| storage.version(Wanted::new(home.into(), Freshness::Strong)))?;
         self.check_term().map(|()| true)
@@ -136,6 +144,6 @@ impl Transaction {
     }
 }
 
-fn borrowed(changes: &[OwnedChange]) -> impl Iterator<Item = Change<'_>> {
+pub(super) fn borrowed(changes: &[OwnedChange]) -> impl Iterator<Item = Change<'_>> {
     changes.iter().map(|(storage, (key, value))| Change { storage: *storage, key, value: value.as_deref() })
 }

@@ -7,7 +7,7 @@ use bytes::BufMut;
 use lc_sql_types::Result;
 
 use super::Transaction;
-use crate::{At, Change, KEY_BYTES_MAX, Partition, StorageId, state};
+use crate::{At, Change, KEY_BYTES_MAX, KeyRange, Partition, StorageId, state};
 
 impl StorageId {
     /// The empty map whose removals carry previous values.
@@ -21,14 +21,25 @@ impl Transaction {
         let (map, notes) =
             (storage.in_partition(Partition::MAIN), StorageId::PREVIOUS.in_partition(storage.partition()));
         let name = [&map.0.to_be_bytes(), &[key.len() as u8][..], key].concat();
-        let is_buffered = |id, key| self.buffer.borrow().map(id).is_some_and(|map| map.is_written_since(key, 0));
+        let is_buffered = |id, key| self.buffer.borrow().is_written_since(id, key, 0);
         if self.progress.borrow().created.contains_key(&map)
-            || is_buffered(notes, &name[..])
-            || is_buffered(storage, key) && self.access(|stored| stored.get(At::Applied, storage, key))?.is_none()
+            || is_buffered(notes, &name[..])?
+            || is_buffered(storage, key)? && self.access(|stored| stored.get(At::Applied, storage, key))?.is_none()
         {
             return Ok(());
         }
         self.put(notes, &name, value)
+    }
+
+    /// Forgets the previous values of a partition's rows, which are in its overlay now.
+    pub(super) fn keep_previous_descriptors(&self, partition: Partition) -> Result<()> {
+        let (storage, mut buffer) = (StorageId::PREVIOUS.in_partition(partition), self.buffer.borrow_mut());
+        let (all, descriptors) = (buffer.take(storage), KeyRange::prefix(&StorageId::SCHEMA.0.to_be_bytes()));
+        let keep = |key: &[u8], value: Option<&[u8]>| {
+            buffer.write(Change { storage, key, value });
+            Ok(true)
+        };
+        all.unwrap_or_default().each_change(&descriptors, keep).map(drop)
     }
 
     /// Gives the previous values their form in the entry. The commit calls it once, after all writes.

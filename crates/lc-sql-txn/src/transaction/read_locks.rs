@@ -47,7 +47,7 @@ impl Transaction {
         };
         let (name, claim) = (LockName::Object(oid), self.claim(LockMode::AccessShare, false));
         let mut table = primary.locks.lock();
-        let (outcome, follows_uncommitted) = match table.request(&name, claim) {
+        let (outcome, follows_uncommitted) = match table.request(&name, claim)? {
             Requested::AlreadyHeld => return Ok(ReadLock::Unchanged),
             Requested::Granted => (ReadLock::Granted, table.follows_uncommitted(&name, claim)),
             Requested::Refused => {

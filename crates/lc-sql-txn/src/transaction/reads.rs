@@ -11,8 +11,8 @@ impl Transaction {
     /// The value of a key.
     pub fn get(&self, snapshot: &Snapshot, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>> {
         let source = self.source(snapshot, storage)?;
-        if let Some(own) = self.buffer.borrow().map(storage).and_then(|map| map.get(key, snapshot.position())) {
-            return Ok(own.map(Bytes::copy_from_slice));
+        if let Some(own) = self.buffer.borrow().get(storage, key, snapshot.position())? {
+            return Ok(own);
         }
         let Some(at) = source else { return Ok(None) };
         self.note_read(snapshot, at, storage, &|| KeyRange::key(key))?;
@@ -30,7 +30,7 @@ impl Transaction {
     pub fn has_changed(&self, snapshot: &Snapshot, storage: StorageId, key: &[u8]) -> Result<bool> {
         let Some(At::Version(since)) = self.source(snapshot, storage)? else { return Ok(false) };
         // The snapshot shows the transaction's own value, whatever others wrote before it took the lock.
-        if self.buffer.borrow().map(storage).is_some_and(|map| map.get(key, snapshot.position()).is_some()) {
+        if self.buffer.borrow().get(storage, key, snapshot.position())?.is_some() {
             return Ok(false);
         }
         self.note_read(snapshot, At::Version(since), storage, &|| KeyRange::key(key))?;
@@ -45,8 +45,8 @@ impl Transaction {
 
     /// Whether this transaction has written a key since the snapshot. In a new map, the answer is complete only if the
     /// snapshot has read that map before the write.
-    pub fn has_written(&self, snapshot: &Snapshot, storage: StorageId, key: &[u8]) -> bool {
-        self.buffer.borrow().map(storage).is_some_and(|map| map.is_written_since(key, snapshot.position()))
+    pub fn has_written(&self, snapshot: &Snapshot, storage: StorageId, key: &[u8]) -> Result<bool> {
+        self.buffer.borrow().is_written_since(storage, key, snapshot.position())
     }
 
     /// Whether the transaction has one snapshot for all statements, and others have changed a map since.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use lc_sql_types::{Result, bail};
 
 use super::Transaction;
+use super::held_locks::{Held, RemoteLocks};
 use super::locking::SPANNING_TIMEOUT;
 use crate::peers::{Encoding, Lock, Request};
 use crate::read_set::ReadSet;
@@ -25,6 +26,8 @@ pub(super) struct Deferred {
     /// The version of the schema when the first request was collected.
     schema: u64,
     memory_bytes: usize,
+    /// Whether an earlier batch of the statement has found that it must run again.
+    is_outdated: bool,
     checks: ReadSet,
     /// For each partition of the checks, a version that precedes them.
     since: BTreeMap<Partition, Version>,
@@ -33,14 +36,19 @@ pub(super) struct Deferred {
 impl Transaction {
     /// Collects the following requests that would wait on other nodes, until [`Transaction::acquire_deferred`].
     pub fn defer_locks(&self) {
-        let earlier_locks = self.locks.borrow().transaction.len();
+        let earlier_locks = self.locks.borrow().next;
         self.progress.borrow_mut().deferred.get_or_insert_with(|| Deferred { earlier_locks, ..Deferred::default() });
     }
 
     /// Takes the collected locks. True if the statement must run again, because what it has checked may have changed.
     pub fn acquire_deferred(&self) -> Result<bool> {
         let deferred = self.progress.borrow_mut().deferred.take();
-        let Some(deferred) = deferred.filter(|deferred| !deferred.batch.is_empty()) else { return Ok(false) };
+        let Some(deferred) = deferred else { return Ok(false) };
+        let is_outdated = deferred.is_outdated;
+        Ok(!deferred.batch.is_empty() && self.acquire_batch(deferred)? || is_outdated)
+    }
+
+    fn acquire_batch(&self, deferred: Deferred) -> Result<bool> {
         self.confirm()?;
         let collected: Vec<Placed> = deferred.batch.iter().map(|(_, lock)| lock.clone()).collect();
         if !self.try_locks(&collected)? {
@@ -76,7 +84,7 @@ impl Transaction {
 
     /// Takes all of the locks or none, without waiting.
     pub(super) fn try_locks(&self, locks: &[Placed]) -> Result<bool> {
-        let earlier_locks = self.locks.borrow().transaction.len();
+        let earlier_locks = self.locks.borrow().next;
         let is_granted = self.through_failover(|| self.request_locks(locks, LockWait::NoWait))?;
         if !is_granted {
             self.release_locks(earlier_locks);
@@ -97,7 +105,7 @@ impl Transaction {
 
     /// Waits for one lock at a time while it holds none of the others, until those are free too.
     pub(super) fn wait_for_each_alone(&self, locks: &[Placed]) -> Result<()> {
-        let earlier_locks = self.locks.borrow().transaction.len();
+        let earlier_locks = self.locks.borrow().next;
         for lock in locks.chunks(1).cycle() {
             self.through_failover(|| self.request_locks(lock, LockWait::Wait))?;
             if self.try_locks(locks)? {
@@ -112,37 +120,50 @@ impl Transaction {
     /// Merges collected requests with the locks that the statement was granted at once.
     fn with_granted(&self, batch: Vec<(usize, Placed)>, earlier_locks: usize) -> Vec<Placed> {
         let held = self.locks.borrow();
-        let (mut granted, mut all) = (held.transaction.iter().enumerate().skip(earlier_locks).peekable(), Vec::new());
+        let (mut granted, mut all) =
+            (held.listed.iter().skip_while(|it| it.number < earlier_locks).peekable(), Vec::new());
+        let placed = |it: &Held| (it.partition, it.lock.clone());
         for (position, lock) in batch {
-            all.extend(std::iter::from_fn(|| granted.next_if(|(at, _)| *at < position)).map(|(_, it)| it.clone()));
+            all.extend(std::iter::from_fn(|| granted.next_if(|it| it.number < position)).map(placed));
             all.push(lock);
         }
-        all.extend(granted.map(|(_, it)| it.clone()));
+        all.extend(granted.map(placed));
         all
     }
 
     pub(super) fn lock_remote(&self, partition: Partition, lock: Lock, wait: LockWait) -> Result<bool> {
-        if self.locks.borrow().remote.get(&partition).is_some_and(|held| held.contains(&lock)) {
+        if self.locks.borrow().has_remote(partition, &lock) {
             return Ok(true);
+        } else if wait == LockWait::NoWait || self.progress.borrow().deferred.is_none() {
+            let locks = [(partition, lock)];
+            return self.through_failover(|| self.request_locks(&locks, wait));
         }
+        let bytes = self.collect_lock((partition, lock))?;
+        if self.spill.get().is_some_and(|spill| bytes > spill.memory_bytes) && self.usable_spill()?.is_some() {
+            // An outdated statement goes on, so that it has all its locks when it runs again.
+            let is_outdated = self.acquire_deferred()?;
+            let earlier_locks = self.locks.borrow().next;
+            self.progress.borrow_mut().deferred = Some(Deferred { earlier_locks, is_outdated, ..Deferred::default() });
+        } else if bytes > DEFERRED_BYTES_MAX {
+            bail!(OUT_OF_MEMORY, "out of memory for locks in other regions; lock fewer rows at a time");
+        }
+        Ok(true)
+    }
+
+    /// Adds a request to the batch, and returns the batch's size.
+    fn collect_lock(&self, placed: Placed) -> Result<usize> {
         let is_first = self.progress.borrow().deferred.as_ref().is_some_and(|deferred| deferred.batch.is_empty());
         let schema = is_first.then(|| self.current_version(Partitions::NONE)).transpose()?.map(|it| it.schema);
-        if let Some(deferred) = self.progress.borrow_mut().deferred.as_mut().filter(|_| wait == LockWait::Wait) {
-            deferred.schema = schema.unwrap_or(deferred.schema);
-            let (bytes, is_object) = (lock.0.memory_bytes(), matches!(lock.0, LockName::Object(_)));
-            if deferred.collected.insert((partition, lock.clone())) {
-                deferred.batch.push((self.locks.borrow().transaction.len(), (partition, lock)));
-                deferred.memory_bytes += bytes;
-                // The statement then rereads the schema, which covers the changes before `deferred.schema`.
-                self.locks.borrow_mut().object_grants += u64::from(is_object);
-            }
-            if deferred.memory_bytes > DEFERRED_BYTES_MAX {
-                bail!(OUT_OF_MEMORY, "out of memory for locks in other regions; lock fewer rows at a time");
-            }
-            return Ok(true);
+        let Some(deferred) = &mut self.progress.borrow_mut().deferred else { return Ok(0) };
+        deferred.schema = schema.unwrap_or(deferred.schema);
+        if deferred.collected.insert(placed.clone()) {
+            let (held, name) = (&mut *self.locks.borrow_mut(), &placed.1.0);
+            deferred.memory_bytes += name.memory_bytes();
+            // The statement then rereads the schema, which covers the changes before `deferred.schema`.
+            held.object_grants += u64::from(matches!(name, LockName::Object(_)));
+            deferred.batch.push((held.next, placed));
         }
-        let locks = [(partition, lock)];
-        self.through_failover(|| self.request_locks(&locks, wait))
+        Ok(deferred.memory_bytes)
     }
 
     /// Asks all primaries in parallel. False if one of them has refused; the others' locks are held then.
@@ -156,8 +177,8 @@ impl Transaction {
                 }
                 return Ok(());
             }
-            // Both nodes count the locks, so none may be requested twice.
-            let is_held = |lock| self.locks.borrow().remote.get(&partition).is_some_and(|it| it.contains(lock));
+            // Both nodes count the locks, so none that is listed may be requested twice.
+            let is_held = |lock| self.locks.borrow().has_remote(partition, lock);
             let mut seen = BTreeSet::new();
             let locks: Vec<Lock> = locks.filter(|&lock| !is_held(lock) && seen.insert(lock)).cloned().collect();
             if !locks.is_empty() {
@@ -181,7 +202,7 @@ impl Transaction {
                 Err(_) => self.close_link(partition),
             }
         }
-        outcome.map(|()| is_granted)
+        outcome.and_then(|()| self.limit_lock_memory().map_err(Fault::from)).map(|()| is_granted)
     }
 
     fn lock_request(&self, locks: Vec<Lock>, wait: LockWait) -> Result<Request> {
@@ -197,7 +218,7 @@ impl Transaction {
 
     /// Makes a participant release whatever this transaction does not list as held.
     pub(super) fn send_release(&self, partition: Partition) -> Result<(), Fault> {
-        let kept = self.locks.borrow().remote.get(&partition).map_or(0, BTreeSet::len) as u64;
+        let kept = self.locks.borrow().remote.get(&partition).map_or(0, RemoteLocks::count) as u64;
         self.send(partition, &Request::Release { kept })
     }
 
@@ -247,5 +268,5 @@ fn is_same_key((_, (first, first_mode)): &Placed, (_, (second, second_mode)): &P
 }
 
 const NO_TIMEOUT: Duration = Duration::from_millis(u64::MAX);
-/// About 150,000 locks, which fit into one request and one prepared record.
+/// Without spilling: about 150,000 locks, which fit into one request and one prepared record.
 const DEFERRED_BYTES_MAX: usize = 32 << 20;

@@ -1,10 +1,9 @@
 //! Scans: pages of stored rows, merged with the transaction's own writes.
 
-use std::cmp::Ordering;
-
 use lc_sql_types::Result;
 
 use super::{Snapshot, Transaction};
+use crate::range::ChangePage;
 use crate::{Direction, KeyRange, Page, StorageId};
 
 /// A position in a range of one map. It holds no lock, and the transaction may write meanwhile.
@@ -55,44 +54,31 @@ impl Scan {
         if self.page.rows_max() == PAGE_ROWS {
             transaction.waiter.check_interrupt()?;
         }
-        if let Some(at) = transaction.source(&self.snapshot, storage)? {
-            if self.snapshot.0.is_none() {
-                transaction.note_read(&self.snapshot, at, storage, &|| self.remaining.clone())?;
+        let (snapshot, buffer) = (&self.snapshot, transaction.buffer.borrow());
+        let scan_stored = |range: &KeyRange, page: &mut Page| {
+            let Some(at) = transaction.source(snapshot, storage)? else { return Ok(()) };
+            if snapshot.0.is_none() {
+                transaction.note_read(snapshot, at, storage, &|| range.clone())?;
             }
-            transaction.access(|stored| stored.scan(at, storage, &self.remaining, direction, &mut self.page))?;
-            let covered = || self.remaining.before(self.page.edge.as_deref(), direction);
-            transaction.note_read(&self.snapshot, at, storage, &covered)?;
+            transaction.access(|stored| stored.scan(at, storage, range, direction, page))?;
+            transaction.note_read(snapshot, at, storage, &|| range.before(page.edge.as_deref(), direction))
+        };
+        let own = buffer.map(storage).filter(|map| map.positions().0 < position);
+        match own.filter(|map| !map.spilled.is_empty()) {
+            Some(map) => {
+                let mut spilled = ChangePage::default();
+                spilled.reset(self.page.rows_max());
+                map.spilled.read(&self.remaining, direction, position, &mut spilled)?;
+                spilled.apply((&self.remaining, direction), (&mut self.page, &mut self.spare), scan_stored)?;
+            }
+            None => scan_stored(&self.remaining, &mut self.page)?,
         }
-        if let Some(map) = transaction.buffer.borrow().map(storage).filter(|map| map.positions().0 < position) {
+        if let Some(map) = own {
             let covered = self.remaining.before(self.page.edge.as_deref(), direction);
-            self.merge(direction.order(map.range(&covered, position)));
+            self.page.merge(direction.order(map.range(&covered, position)), direction, &mut self.spare);
         }
         self.remaining.advance(self.page.edge.take(), direction);
         Ok(())
-    }
-
-    /// Applies own writes to the page. It ends earlier if they fill it.
-    fn merge<'a>(&mut self, own: impl Iterator<Item = (&'a [u8], Option<&'a [u8]>)>) {
-        let mut own = own.peekable();
-        if own.peek().is_none() {
-            return;
-        }
-        std::mem::swap(&mut self.page, &mut self.spare);
-        self.page.reset(self.spare.rows_max());
-        self.page.edge = self.spare.edge.take();
-        let mut stored = self.spare.rows().map(|(key, value)| (key, Some(value))).peekable();
-        loop {
-            let order = match (own.peek(), stored.peek()) {
-                (Some(own), Some(stored)) => self.direction.compare(own.0, stored.0),
-                (Some(_), None) => Ordering::Less,
-                (None, _) => Ordering::Greater,
-            };
-            let replaced = stored.next_if(|_| order.is_ge());
-            let Some((key, value)) = own.next_if(|_| order.is_le()).or(replaced) else { return };
-            if value.is_some_and(|value| !self.page.push(key, value)) {
-                return self.page.stop_after(key, self.direction);
-            }
-        }
     }
 }
 

@@ -44,9 +44,7 @@ impl Transaction {
     /// Waits for the writers that could be backdated before this reader. One with locks does not wait, because those
     /// writers may be waiting for it. They then fail instead of being backdated.
     fn await_earlier_writers(&self, primaries: &[Arc<Primary>]) -> Result<()> {
-        let has_locks = self.has_session_locks()
-            || !self.locks.borrow().transaction.is_empty()
-            || self.read_locks.borrow().len() > 0;
+        let has_locks = self.has_session_locks() || self.has_locks() || self.read_locks.borrow().len() > 0;
         let is_unsafe = |it: &Arc<Primary>| !it.has_ended() && it.history.lock().has_earlier_writer(self.owner);
         while !has_locks && primaries.iter().any(is_unsafe) {
             self.pause()?;
@@ -85,7 +83,7 @@ impl Transaction {
 
     /// A version from a moment at which no serializable transaction was committing in these partitions.
     fn exclude_writers(&self, partitions: Partitions) -> Result<Version> {
-        let earlier_locks = self.locks.borrow().transaction.len();
+        let earlier_locks = self.locks.borrow().next;
         let version = self.lock_for_validation(partitions, Partitions::NONE).and_then(|()| {
             let checked = partitions.iter().filter(|&partition| !self.has_remote_locks(partition)).collect();
             let wanted = Wanted { checked, ..Wanted::new(partitions, Freshness::Strong) };
@@ -126,14 +124,15 @@ impl Transaction {
 
     /// Only the primary of the written rows knows who has read them, so they must all be in one partition of this node.
     fn backdate(&self, footprint: &Arc<Footprint>, version: &Version) -> Result<bool> {
-        let maps = || footprint.writes.storages().filter(|id| id.base() > StorageId::PREVIOUS);
+        let maps = || footprint.writes.storages().filter(|id| id.is_of_rows());
         let written = maps().map(StorageId::partition).collect::<Partitions>().only();
         let Some(partition) = written.filter(|&it| version.partitions.contains(it)) else { return Ok(false) };
         // At format level 14, readers on other nodes do not announce themselves.
         let (Some(primary), true) = (self.local(partition)?, self.has_all_lock_modes()?) else { return Ok(false) };
-        for change in maps().filter_map(|id| Some(footprint.writes.map(id)?.changes(id))).flatten() {
-            let (since, key) = (version.number(partition), KeyRange::key(change.key));
-            if self.access(|storage| storage.has_changed(since, change.storage, &key))? {
+        let since = version.number(partition);
+        for (id, map) in maps().filter_map(|id| Some((id, footprint.writes.map(id)?))) {
+            let has_changed = |key: &[u8]| self.access(|storage| storage.has_changed(since, id, &KeyRange::key(key)));
+            if !map.each_change(&KeyRange::all(), |key, _| Ok(!has_changed(key)?))? {
                 return Ok(false);
             }
         }

@@ -95,8 +95,11 @@ impl Transaction {
     /// Hands the locks in a partition of this node over to a record, without waiting for its commit.
     pub(super) fn prepare(&self, partition: Partition, attempt: &Bytes) -> Result<()> {
         let (primary, owner) = (self.join(partition)?, self.database.new_owner(self.owner.session));
-        let locks = self.locks.borrow_mut().take_partition(partition);
+        let mut locks = self.locks.borrow_mut().take_partition(partition);
         locks.iter().for_each(|(name, mode)| primary.locks.lock().transfer(name, self.claim(*mode, false), owner));
+        // The record cannot list spilled locks, so a new primary locks their whole maps until the outcome is known.
+        let maps = primary.locks.lock().transfer_spilled(self.owner, owner);
+        locks.extend(maps.into_iter().map(|id| (LockName::all_keys_of(id), LockMode::AccessExclusive)));
         let (value, wall_ms) = (locks.encode(), self.storage.borrow().wall_ms());
         let outcome = match value.len() {
             ..RECORD_BYTES_MAX => self.write_early(partition, Write::Note(&[record(partition, attempt, Some(&value))])),
@@ -147,13 +150,16 @@ impl Transaction {
     /// Whether a row that a snapshot shows may have moved to another partition, and changed there.
     pub fn may_have_moved(&self, storage: StorageId, key: &[u8]) -> Result<bool> {
         let (partition, row) = (storage.partition(), LockName::key(storage, key));
-        if self.buffer.borrow().map(storage).is_some_and(|map| map.is_written_since(key, 0)) {
+        if self.buffer.borrow().is_written_since(storage, key, 0)? {
             return Ok(false);
         }
         let prepared = StorageId::PREPARED.in_partition(partition);
         if self.count(prepared)? > 0 {
-            for (_, record) in self.access(|stored| records(stored, At::Applied, prepared, &[]))? {
-                if Vec::<Lock>::decode(record)?.iter().any(|(name, mode)| *name == row && *mode >= LockMode::Exclusive)
+            for (_, record) in self.access(|stored| records(&mut **stored, At::Applied, prepared, &[]))? {
+                let covers_row = |name: &LockName| *name == row || name.locked_map() == Some(storage);
+                if Vec::<Lock>::decode(record)?
+                    .iter()
+                    .any(|(name, mode)| covers_row(name) && *mode >= LockMode::Exclusive)
                 {
                     return Ok(true);
                 }

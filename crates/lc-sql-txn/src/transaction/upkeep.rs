@@ -1,4 +1,5 @@
-//! The work that no client waits for: ending deadlocks, recovering the locks of failed coordinators, and deleting garbage.
+//! The work that no client waits for: ending deadlocks, recovering the locks of failed coordinators, folding overlays,
+//! and deleting garbage.
 
 use lc_sql_types::Result;
 
@@ -9,9 +10,18 @@ use crate::{Fault, LockMode, LockWait, Partition, Partitions, StorageId, Write, 
 
 impl Transaction {
     /// Does the pending work of this node's primaries, between transactions. The next call repeats whatever fails.
-    pub fn maintain(&self) {
+    /// True if it has stopped early, so that deadlocks need not wait for the end of a long fold.
+    pub fn maintain(&self) -> bool {
         self.maintain_locks();
+        let mut has_more = false;
+        for partition in self.partitions().unwrap_or_default().iter() {
+            if self.place(partition).is_ok_and(|place| place.is_primary) {
+                has_more |= self.maintain_overlay(partition) == Ok(true);
+                self.end();
+            }
+        }
         self.collect(true);
+        has_more
     }
 
     /// The part of [`Transaction::maintain`] that deletes no map.
@@ -64,11 +74,13 @@ impl Transaction {
         Ok(bool::decode(self.receive(partition)?.1)?)
     }
 
-    /// False while a transaction may still fill one of the maps, although the main partition has aborted it.
+    /// False while a transaction may still fill one of the maps, although the main partition has aborted it, or while a
+    /// fold may still write one.
     pub(super) fn clear(&self, partition: Partition, maps: &[StorageId]) -> Result<bool> {
-        let (earlier, is_main) = (self.locks.borrow().transaction.len(), partition == Partition::MAIN);
-        if !is_main
-            && !self.lock_local(partition, state::writer_lock(partition), LockMode::Exclusive, LockWait::NoWait)?
+        let (earlier, is_main) = (self.locks.borrow().next, partition == Partition::MAIN);
+        if self.access(|storage| storage.has_overlay(partition))?
+            || !is_main
+                && !self.lock_local(partition, state::writer_lock(partition), LockMode::Exclusive, LockWait::NoWait)?
         {
             return Ok(false);
         }

@@ -6,10 +6,12 @@ use bytes::Bytes;
 use lc_sql_types::Result;
 
 use super::Transaction;
+use super::participant::borrowed;
 use super::snapshots::Moment;
+use crate::buffer::MapBuffer;
 use crate::fault::over_limit;
 use crate::peers::{OwnedChange, Request};
-use crate::{Change, KEY_BYTES_MAX, Partition, Partitions, StorageId, Write, state};
+use crate::{Change, KEY_BYTES_MAX, KeyRange, Partition, Partitions, StorageId, Write, state};
 
 /// The maps of a table or index that the transaction has created.
 #[derive(Default)]
@@ -95,18 +97,31 @@ impl Transaction {
         }
         self.buffer.borrow_mut().write(change);
         let memory_bytes = self.buffer.borrow().size().memory_bytes;
-        if memory_bytes > self.progress.borrow().bytes_after_fill + FILL_BYTES || self.is_too_large() {
-            self.fill()?;
-            if self.is_too_large() {
-                return Err(over_limit(format!(
-                    "the transaction changes more than {} MiB of rows and index entries, or {} MiB with the \
-                     values that it has overwritten itself; split it into smaller ones",
-                    COMMIT_BYTES_MAX >> 20,
-                    MEMORY_BYTES_MAX >> 20
-                )));
-            }
+        let step = self.spill.get().map_or(FILL_BYTES, |spill| spill.memory_bytes / 2);
+        if memory_bytes > self.progress.borrow().bytes_after_fill + step || self.is_too_large() {
+            self.free_memory()?;
         }
         Ok(())
+    }
+
+    #[cold]
+    fn free_memory(&self) -> Result<()> {
+        self.fill()?;
+        let (spill, memory_bytes) = (self.usable_spill()?, self.buffer.borrow().size().memory_bytes);
+        if let Some(spill) = spill.filter(|spill| memory_bytes > spill.memory_bytes) {
+            self.buffer.borrow_mut().spill(spill, &*self.waiter)?;
+            self.progress.borrow_mut().bytes_after_fill = self.buffer.borrow().size().memory_bytes;
+        }
+        if !self.is_too_large() {
+            return Ok(());
+        }
+        let (what, hint) = match spill {
+            Some(_) => ("definitions and names of erased rows", "Split it into smaller ones."),
+            None => ("rows and index entries", "Split it, or complete the upgrade of all nodes to format level 15."),
+        };
+        let (stored, kept) = (COMMIT_BYTES_MAX >> 20, MEMORY_BYTES_MAX >> 20);
+        let limit = format!("{stored} MiB of {what}, or {kept} MiB with the values that it has overwritten itself");
+        Err(over_limit(format!("the transaction changes more than {limit}")).with_hint(hint))
     }
 
     /// A commit is stored on this node, so it can change only the partitions that the session may read.
@@ -130,7 +145,7 @@ impl Transaction {
 
     /// Whether the commit can take this many more bytes. Fills new maps if that is necessary.
     pub fn make_space(&self, bytes: usize) -> Result<bool> {
-        Ok(self.has_space(bytes) || self.fill().map(|()| self.has_space(bytes))?)
+        Ok(self.has_space(bytes) || self.usable_spill()?.is_some() || self.fill().map(|()| self.has_space(bytes))?)
     }
 
     /// What the buffered writes to a table or index add to the commit.
@@ -179,32 +194,40 @@ impl Transaction {
             self.mark_if_new(id)?;
             self.progress.borrow_mut().created.entry(id).and_modify(|new| new.filled = Some(filled));
             let maps = self.buffer.borrow_mut().take_maps_of(id);
-            maps.iter().try_for_each(|(id, map)| self.fill_map(id.partition(), map.changes(*id))).inspect_err(
-                |_| _ = self.progress.borrow_mut().created.entry(id).and_modify(|new| new.is_incomplete = true),
-            )?;
+            maps.iter().try_for_each(|(id, map)| self.fill_map(*id, map)).inspect_err(|_| {
+                _ = self.progress.borrow_mut().created.entry(id).and_modify(|new| new.is_incomplete = true)
+            })?;
         }
         self.progress.borrow_mut().bytes_after_fill = self.buffer.borrow().size().memory_bytes;
         Ok(())
     }
 
-    fn fill_map<'a>(&self, partition: Partition, changes: impl Iterator<Item = Change<'a>>) -> Result<()> {
+    fn fill_map(&self, storage: StorageId, map: &MapBuffer) -> Result<()> {
+        let partition = storage.partition();
         if self.progress.borrow().participant_locks.is_some() && partition != self.home() {
             return Err(over_limit("this change of a restricted table cannot follow a savepoint; commit first"));
         }
         self.share_now(state::writer_lock(partition))?;
-        if self.local(partition)?.is_some() {
-            return self.write_early(partition, Write::Fill(&changes.collect::<Vec<_>>()));
+        let is_local = self.local(partition)?.is_some();
+        if is_local && map.spilled.is_empty() {
+            return self.write_early(partition, Write::Fill(&map.changes(storage).collect::<Vec<_>>()));
         }
-        let mut changes = changes.peekable();
-        while changes.peek().is_some() {
-            let (mut part, mut bytes) = (Vec::new(), 0);
-            while let Some(change) = changes.next_if(|_| bytes < FILL_BYTES) {
-                bytes += change.key.len() + change.value.map_or(0, <[u8]>::len);
-                part.push(owned(change));
+        let write = |changes: Vec<OwnedChange>| match is_local {
+            true => self.write_early(partition, Write::Fill(&borrowed(&changes).collect::<Vec<_>>())),
+            false => {
+                self.call(partition, &Request::Fill { changes }).map(drop).map_err(|it| self.report_participant(it))
             }
-            self.call(partition, &Request::Fill { changes: part }).map_err(|fault| self.report_participant(fault))?;
-        }
-        Ok(())
+        };
+        let (mut part, mut bytes) = (Vec::new(), 0);
+        map.each_change(&KeyRange::all(), |key, value| {
+            if bytes >= FILL_BYTES {
+                bytes = self.waiter.check_interrupt().and_then(|()| write(std::mem::take(&mut part))).map(|()| 0)?;
+            }
+            bytes += key.len() + value.map_or(0, <[u8]>::len);
+            part.push(owned(Change { storage, key, value }));
+            Ok(true)
+        })?;
+        write(part)
     }
 
     /// Runs a task at a partition's primary. It can read and fill this transaction's new maps. After DDL it sees the
@@ -222,10 +245,20 @@ impl Transaction {
             // Reads of that partition must be refused from now on, instead of finding the map empty.
             self.progress.borrow_mut().created.entry(id).and_modify(|new| new.filled_elsewhere |= partition);
         }
-        let (buffer, place, mut changes) = (self.buffer.borrow(), self.place(partition)?, Vec::new());
-        for id in buffer.storages().filter(|_| buffer.map(StorageId::SCHEMA).is_some()) {
-            if place.is_within(&self.place(id.partition())?) {
-                changes.extend(buffer.map(id).into_iter().flat_map(|map| map.changes(id)).map(owned));
+        let (buffer, place, mut changes, mut bytes) = (self.buffer.borrow(), self.place(partition)?, Vec::new(), 0);
+        for storage in buffer.storages().filter(|_| buffer.map(StorageId::SCHEMA).is_some()) {
+            let mut add = |key: &[u8], value: Option<&[u8]>| {
+                changes.push(owned(Change { storage, key, value }));
+                bytes += key.len() + value.map_or(0, <[u8]>::len) + 16;
+                Ok(bytes <= COMMIT_BYTES_MAX)
+            };
+            if place.is_within(&self.place(storage.partition())?)
+                && let Some(map) = buffer.map(storage)
+                && !map.each_change(&KeyRange::all(), &mut add)?
+            {
+                let message =
+                    "a change of a restricted table in another region cannot follow this many changes of rows";
+                return Err(over_limit(message).with_hint("Commit those changes first."));
             }
         }
         let request = Request::Task { task: task.into(), changes, created, position: self.access(|it| it.position())? };
@@ -251,7 +284,7 @@ fn owned(Change { storage, key, value }: Change<'_>) -> OwnedChange {
 }
 
 const VALUE_BYTES_MAX: usize = 8 << 20;
-/// A commit is one entry of the journal.
+/// A commit is one entry of the journal, apart from its overlays.
 const COMMIT_BYTES_MAX: usize = 12 << 20;
 /// With the values that were overwritten, which snapshots and savepoints may need.
 const MEMORY_BYTES_MAX: usize = 96 << 20;

@@ -1,6 +1,7 @@
 //! Transactions over the storage in memory.
 
 mod commits;
+mod large;
 mod locks;
 mod partitions;
 mod reads;
@@ -11,7 +12,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use lc_sql_txn::{
-    Database, Direction, Freshness, KeyRange, MemoryStorage, Scan, Snapshot, StorageId, Transaction, Waiter,
+    Database, Direction, Freshness, KeyRange, MemoryFiles, MemoryStorage, Scan, Snapshot, Spill, StorageId,
+    Transaction, Waiter,
 };
 use lc_sql_types::{Result, bail};
 
@@ -36,6 +38,12 @@ impl World {
     fn session(&self, number: u32) -> Transaction {
         Transaction::new(self.database.clone(), Box::new(self.storage.clone()), self.waiter.clone(), number)
     }
+}
+
+/// Makes a few rows behave like millions.
+fn with_spill(session: Transaction, memory_bytes: usize) -> Transaction {
+    session.set_spill(Spill { files: Arc::new(MemoryFiles), memory_bytes });
+    session
 }
 
 /// Its time passes only when a session parks.

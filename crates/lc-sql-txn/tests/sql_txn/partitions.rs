@@ -1,7 +1,7 @@
 //! Transactions over two nodes, which share their rows but not their locks.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use lc_sql_txn::{
     PeerLink, Peers, Sequence, SequenceState, Served, Snapshot, Storage, StorageId, Term, Transaction, Write,
 };
 
-use crate::{Polling, World, code};
+use crate::{Polling, World, code, with_spill};
 
 pub const WEST: Partition = Partition(2);
 pub const EAST: Partition = Partition(3);
@@ -26,6 +26,7 @@ pub struct Cluster {
     /// The links are cut after this many requests.
     requests_left: Rc<Cell<u32>>,
     sessions: Rc<Cell<u32>>,
+    transaction_bytes: usize,
 }
 
 struct Link(Cluster, Transaction, VecDeque<Bytes>);
@@ -39,6 +40,7 @@ impl Cluster {
             map,
             requests_left: Rc::new(Cell::new(u32::MAX)),
             sessions: Rc::default(),
+            transaction_bytes: 8 << 20,
         }
     }
 
@@ -49,7 +51,7 @@ impl Cluster {
         let session = Transaction::new(node, Box::new(storage), Arc::new(Polling::default()), self.sessions.get());
         session.set_home(home);
         session.set_peers(Box::new(self.clone()));
-        session
+        with_spill(session, self.transaction_bytes)
     }
 
     fn write(&self, session: &Transaction, partition: Partition, key: &[u8]) {
@@ -206,4 +208,55 @@ fn a_map_stays_if_a_failover_has_discarded_its_drop() {
     replaced.set_peers(Box::new(cluster.clone()));
     replaced.maintain();
     assert!(cluster.has(EAST, b"k"));
+}
+
+fn keys() -> impl Iterator<Item = [u8; 1]> {
+    (0..40).map(|key| [key])
+}
+
+#[test]
+fn a_large_commit_whose_link_is_cut_at_any_step_is_atomic_and_leaves_nothing() {
+    let mut outcomes = BTreeSet::new();
+    for requests in 0.. {
+        let mut cluster = Cluster { transaction_bytes: 1000, ..Cluster::new() };
+        let session = cluster.session(WEST);
+        session.defer_locks();
+        keys().for_each(|key| [WEST, EAST].into_iter().for_each(|partition| cluster.write(&session, partition, &key)));
+        assert_eq!(session.acquire_deferred(), Ok(false));
+        assert!(keys().all(|key| !cluster.is_free(EAST, &key)) && cluster.is_free(EAST, b"other"));
+        cluster.requests_left.set(requests);
+        let outcome = code(session.commit(None));
+        session.fold_last_commit();
+        drop(session);
+        let is_complete = cluster.requests_left.replace(u32::MAX) > 0;
+        cluster.storage.fail_over();
+        assert_eq!(cluster.is_free(EAST, &[0]), outcome != "08007", "a new primary keeps the prepared locks");
+        (0..1100).for_each(|_| cluster.commit(WEST, b"clock"));
+        for partition in [EAST, WEST] {
+            let is_whole = || keys().all(|key| cluster.has(partition, &key) == (outcome != "40001"));
+            assert!(is_whole());
+            while cluster.session(partition).maintain() {}
+            assert!(is_whole() && cluster.is_free(partition, &[0]));
+            assert_eq!(cluster.storage.count(StorageId::OVERLAY.in_partition(partition)).unwrap(), 0);
+        }
+        outcomes.insert(outcome);
+        if is_complete {
+            break;
+        }
+    }
+    assert_eq!(outcomes, ["08007", "40001", "ok"].into());
+}
+
+#[test]
+fn a_rollback_releases_exactly_the_later_locks_that_the_coordinator_has_forgotten() {
+    let cluster = Cluster { transaction_bytes: 1000, ..Cluster::new() };
+    let session = cluster.session(WEST);
+    keys().take(17).for_each(|key| cluster.write(&session, EAST, &key));
+    let savepoint = session.savepoint();
+    keys().for_each(|key| cluster.write(&session, EAST, &key));
+    session.rollback_to(savepoint);
+    assert!(keys().all(|key| cluster.is_free(EAST, &key) == (key[0] >= 17)));
+    session.commit(None).unwrap();
+    cluster.commit(EAST, &[3]);
+    assert!(keys().all(|key| cluster.is_free(EAST, &key) && cluster.has(EAST, &key) == (key[0] < 17)));
 }

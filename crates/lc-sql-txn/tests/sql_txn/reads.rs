@@ -4,16 +4,29 @@ use std::collections::BTreeMap;
 
 use lc_sql_txn::{Direction, KeyRange, Scan, Snapshot, Storage, StorageId, Transaction};
 
-use crate::{World, code, drain, row_count, snapshot};
+use crate::{World, code, drain, row_count, snapshot, with_spill};
 
 #[test]
 fn every_snapshot_shows_what_a_copy_of_the_map_shows() {
-    let (world, mut state) = (World::new(), 1u64);
+    let world = World::new();
+    compare_with_copies(&world, &world.session(1));
+}
+
+#[test]
+fn the_same_holds_with_files_and_overlays() {
+    for memory_bytes in [300, 2000, 8000] {
+        let world = World::new();
+        compare_with_copies(&world, &with_spill(world.session(1), memory_bytes));
+    }
+}
+
+fn compare_with_copies(world: &World, session: &Transaction) {
+    let mut state = 1u64;
     let mut below = |bound: usize| {
         state = state.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
         (state >> 33) as usize % bound
     };
-    let (session, mut model) = (world.session(1), BTreeMap::new());
+    let mut model = BTreeMap::new();
     let (mut snapshots, mut savepoints) = (Vec::new(), Vec::new());
     for step in 0..6000u32 {
         let key = below(300).to_string().into_bytes();
@@ -22,6 +35,7 @@ fn every_snapshot_shows_what_a_copy_of_the_map_shows() {
                 (snapshots, savepoints) = Default::default();
                 session.commit(None).unwrap();
             }
+            99 if below(4) == 0 => _ = world.session(2).maintain(),
             1..4 => savepoints.push((session.savepoint(), model.clone(), snapshots.len())),
             4 if !savepoints.is_empty() => {
                 savepoints.truncate(1 + below(savepoints.len()));
@@ -30,7 +44,7 @@ fn every_snapshot_shows_what_a_copy_of_the_map_shows() {
                 model.clone_from(then);
                 snapshots.truncate(*count);
             }
-            5..12 => snapshots.push((snapshot(&session), model.clone())),
+            5..12 => snapshots.push((snapshot(session), model.clone())),
             12..25 if !snapshots.is_empty() => {
                 let (snapshot, then) = &snapshots[below(snapshots.len())];
                 assert_eq!(session.get(snapshot, world.map, &key).unwrap().map(Vec::from).as_ref(), then.get(&key));
@@ -38,7 +52,7 @@ fn every_snapshot_shows_what_a_copy_of_the_map_shows() {
                 let mut expected: Vec<_> = then.clone().into_iter().collect();
                 expected.retain(|(key, _)| *key >= range.start && Some(key) < range.end.as_ref());
                 for direction in [Direction::Forward, Direction::Backward] {
-                    assert_eq!(drain(&session, Scan::new(snapshot, world.map, range.clone(), direction)), expected);
+                    assert_eq!(drain(session, Scan::new(snapshot, world.map, range.clone(), direction)), expected);
                     expected.reverse();
                 }
             }

@@ -14,7 +14,7 @@ use crate::context::Context;
 use crate::ddl::{clip, find_relation};
 use crate::memory::Reservation;
 use crate::plan::Op;
-use crate::schema::{Column, ColumnDefault, Relation, Table};
+use crate::schema::{Column, ColumnDefault, Oid, Relation, Table};
 use crate::statement::Route;
 use crate::table::{Attempt, Writer, check_interrupts_at, locked_schema, nearest, row_count, rules};
 
@@ -141,6 +141,15 @@ impl CopyIn {
 
     pub fn is_binary(&self) -> bool {
         self.target.is_binary
+    }
+
+    pub fn table(&self) -> Oid {
+        self.target.table.oid
+    }
+
+    /// The rows so far.
+    pub fn count(&self) -> u64 {
+        self.target.count
     }
 
     pub fn column_count(&self) -> usize {

@@ -10,11 +10,13 @@ use super::options::{Format, Header, Options};
 use super::{ESCAPES, SIGNATURE};
 use crate::context::Context;
 use crate::ddl::find_relation;
-use crate::schema::{Relation, Table};
+use crate::schema::{Oid, Relation, Table};
 use crate::statement::{Execution, Plan};
 
 /// A running `COPY TO`.
 pub(crate) struct CopyOut {
+    /// 0 for a query.
+    pub table: Oid,
     /// None after the last row.
     execution: Option<Execution>,
     types: Vec<Type>,
@@ -51,7 +53,16 @@ impl CopyOut {
             options.encoding.encode_from(0, &mut header)?;
         }
         let execution = Some(Execution::start(cx, &plan, Vec::new())?);
-        Ok(Self { execution, types, options, header, message: Vec::new(), field: Vec::new(), count: 0 })
+        Ok(Self {
+            table: table.map_or(0, |table| table.oid),
+            execution,
+            types,
+            options,
+            header,
+            message: Vec::new(),
+            field: Vec::new(),
+            count: 0,
+        })
     }
 
     pub fn is_binary(&self) -> bool {

@@ -217,7 +217,9 @@ pub(crate) fn find_column(relation: &str, columns: &[Column], name: &str) -> Res
 
 /// Deferred checks hold values and row ids, which DDL could make meaningless.
 pub(super) fn require_no_deferred_checks(cx: &Context, command: &str, oid: Oid) -> Result<()> {
-    if let Some(table) = cx.schema.table(oid).filter(|_| cx.session.deferred.concerns(&cx.schema, oid)) {
+    if let Some(table) = cx.schema.table(oid)
+        && cx.session.deferred.concerns(&cx.schema, oid)?
+    {
         bail!(OBJECT_IN_USE, "cannot {command} \"{}\" because it has pending trigger events", table.name);
     }
     Ok(())

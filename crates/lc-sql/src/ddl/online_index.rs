@@ -10,16 +10,18 @@
 //! | `WriteOnly`, `Ready` | everybody adds them, and the backfill has added the rest |
 
 use lc_sql_syntax::ast::{CreateIndex, Name, ObjectKind, ReindexScope};
-use lc_sql_txn::{Format, LockMode, LockName, Partition};
-use lc_sql_types::{Result, error};
+use lc_sql_txn::{Format, LockMode, LockName, Partitions, StorageId};
+use lc_sql_types::{Result, bail, error};
 
 use super::{index, is_temporary, lookup, names, save};
 use crate::context::Context;
 use crate::schema::{Index, IndexPhase, Oid, Relation, Table};
 use crate::session::IndexProgress;
-use crate::table::{Backfill, is_local, record_versions, rules};
+use crate::table::{Backfill, is_wide, record_versions, require_unique_across_partitions, row_count, rules};
 
 const MODE: LockMode = LockMode::ShareUpdateExclusive;
+/// A smaller table keeps its writers waiting only for milliseconds.
+const ONLINE_REPAIR_ROWS: u64 = 4096;
 const COPY_SUFFIX: &str = "ccnew";
 
 /// How `CREATE INDEX CONCURRENTLY` continues.
@@ -31,10 +33,23 @@ pub(crate) enum Begun {
     Offline,
 }
 
-/// The backfill locks rows one by one, which is fast only at their primary.
-fn is_possible(cx: &mut Context, table: &Table) -> Result<bool> {
-    let Some(partition) = table.partitions.only() else { return Ok(false) };
-    Ok(cx.txn.format()? >= Format::Level15 && !is_temporary(&cx.schema, table.namespace) && is_local(cx, partition)?)
+/// Nodes of an earlier release do not know the phases, and nobody else writes a temporary table.
+fn is_possible(cx: &Context, table: &Table) -> Result<bool> {
+    Ok(cx.txn.format()? >= Format::Level15 && !is_temporary(&cx.schema, table.namespace))
+}
+
+/// Whether the repair of an index is worth several transactions. If so, it returns the copies that earlier ones have left.
+pub(crate) fn plan_repair(cx: &mut Context, oid: Oid) -> Result<Option<Vec<Oid>>> {
+    lookup::refresh(cx)?;
+    let Ok((table, at)) = find(cx, oid) else { return Ok(None) };
+    let (index, all_rules) = (&table.indexes[at], rules(cx, &table)?);
+    // Children that check an invalid index by scanning lock no key, so they must be kept out.
+    let is_referenced = cx.schema.references_to(table.oid).any(|(_, _, key)| key.parent_index == oid);
+    let is_large = row_count(cx.txn, table.storage, table.partitions)? >= ONLINE_REPAIR_ROWS;
+    let is_online = is_possible(cx, &table)? && is_large && !is_referenced && !all_rules.indexes[at].is_usable;
+    let copies =
+        table.indexes.iter().filter(|it| !it.is_ready() && it.name.contains(COPY_SUFFIX) && it.keys == index.keys);
+    Ok((is_online && index.is_ready()).then(|| copies.map(|copy| copy.oid).collect()))
 }
 
 /// Adds the index. An unfinished one with the same definition is continued instead, so that a request that is repeated
@@ -162,31 +177,47 @@ pub(crate) fn wait_for_writers(cx: &mut Context, oid: Oid) -> Result<()> {
     cx.txn.wait_for_holders(lookup::lock_partitions(&cx.schema, table.oid, LockMode::Exclusive), table.oid)
 }
 
+/// How far the backfill is.
+#[derive(Default)]
+pub(crate) struct Filling {
+    /// The table's map and partitions. A change of these gives its rows other ids.
+    rows: Option<(StorageId, Partitions)>,
+    done: Partitions,
+    rows_done: u64,
+    current: Option<Backfill>,
+}
+
 /// One transaction of the backfill. True if that is complete.
-pub(crate) fn fill(cx: &mut Context, oid: Oid, backfill: &mut Option<(Partition, Backfill)>) -> Result<bool> {
-    open(cx, oid, LockMode::RowExclusive)?;
+pub(crate) fn fill(cx: &mut Context, oid: Oid, filling: &mut Filling) -> Result<bool> {
+    lookup::refresh(cx)?;
     let (table, at) = find(cx, oid)?;
-    let index = &table.indexes[at];
-    let partition = table.partitions.only().filter(|now| backfill.as_ref().is_none_or(|(before, _)| before == now));
-    let Some(partition) = partition.filter(|_| index.phase > IndexPhase::DeleteOnly) else {
-        return Err(error!(
-            SERIALIZATION_FAILURE,
-            "table \"{}\" has changed while its index was being built", table.name
-        ));
-    };
-    let table =
-        crate::table::enter(cx, &cx.schema.clone(), table.oid, partition, LockMode::RowExclusive).map(|_| &table)?;
-    if index.is_invalid {
-        // A writer has found that its rules have changed. The background repair builds it.
-        return Ok(true);
-    } else if !rules(cx, table)?.indexes[at].is_usable {
-        return Err(error!(FEATURE_NOT_SUPPORTED, "index \"{}\" was begun by another release", index.name));
+    if filling.rows.replace((table.storage, table.partitions)).is_some_and(|it| it != (table.storage, table.partitions))
+    {
+        bail!(SERIALIZATION_FAILURE, "table \"{}\" has changed while its index was being built", table.name);
     }
-    let (_, backfill) = backfill.get_or_insert_with(|| (partition, Backfill::new(partition)));
-    let total = cx.txn.count(table.storage.in_partition(partition))?;
-    let progress = IndexProgress::new(table, index, "building index: scanning table", total);
-    cx.session.show_progress(&IndexProgress { rows_done: backfill.rows_done, ..progress });
-    backfill.step(cx, table, at).map(|()| backfill.is_complete())
+    let Some(partition) = (table.partitions - filling.done).first() else { return Ok(true) };
+    let backfill = filling.current.get_or_insert_with(|| Backfill::new(partition));
+    let total = row_count(cx.txn, table.storage, table.partitions)?;
+    let progress = IndexProgress::new(&table, &table.indexes[at], "building index: scanning table", total);
+    cx.session.show_progress(&IndexProgress { rows_done: filling.rows_done + backfill.rows_done, ..progress });
+    backfill.advance(cx, oid, partition)?;
+    if let Some(complete) = filling.current.take_if(|it| it.is_complete()) {
+        (filling.done, filling.rows_done) = (filling.done | partition, filling.rows_done + complete.rows_done);
+    }
+    Ok(false)
+}
+
+/// Whether the backfill may have missed duplicates, because it compares keys only within a partition.
+pub(crate) fn needs_comparison(cx: &mut Context, oid: Oid) -> Result<bool> {
+    lookup::refresh(cx)?;
+    find(cx, oid).map(|(table, at)| is_wide(&table, &table.indexes[at], &[]))
+}
+
+/// Call this once all writers see the entries of the backfill.
+pub(crate) fn compare(cx: &mut Context, oid: Oid) -> Result<()> {
+    let (table, at) = open(cx, oid, MODE)?;
+    cx.session.show_progress(&IndexProgress::new(&table, &table.indexes[at], "index validation: scanning index", 0));
+    require_unique_across_partitions(cx, &table, &table.indexes[at])
 }
 
 /// Gives an index the entries of its complete copy, and the copy the old ones.

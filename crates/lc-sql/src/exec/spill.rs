@@ -13,8 +13,6 @@ mod seen;
 mod sorter;
 mod spool;
 
-use lc_sql_types::Result;
-
 pub(super) use run::{Run, RunReader};
 pub(super) use seen::SeenRows;
 pub(super) use sorter::{Sorter, by_hash};
@@ -24,20 +22,6 @@ use super::Machine;
 
 /// Smaller files would save little memory.
 const SPILLED_BYTES_MIN: usize = 128 << 10;
-
-/// A place for files that end with their handle, or with the process.
-pub trait TemporaryFiles: Send + Sync {
-    /// An empty file.
-    fn create(&self) -> Result<Box<dyn TemporaryFile>>;
-}
-
-/// A sequence of blocks, numbered from 0.
-pub trait TemporaryFile: Send {
-    /// Adds a block.
-    fn append(&mut self, block: &[u8]) -> Result<()>;
-    /// Replaces the content of `into` with a block.
-    fn read(&self, number: usize, into: &mut Vec<u8>) -> Result<()>;
-}
 
 impl Machine<'_, '_> {
     /// An operator may keep half as much as the pool has left. So the first gets a third, and later ones get less.

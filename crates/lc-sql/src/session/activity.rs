@@ -25,6 +25,9 @@ pub struct Activity {
     /// Set while the statement builds an index.
     #[serde(default)]
     pub(crate) progress: Option<IndexProgress>,
+    /// Set during a `COPY`.
+    #[serde(default)]
+    pub(crate) copy: Option<CopyProgress>,
     /// The restricted placements that include the client's region.
     #[serde(skip)]
     pub(super) placements: Vec<Vec<String>>,
@@ -42,6 +45,16 @@ pub(crate) struct IndexProgress {
     pub phase: std::borrow::Cow<'static, str>,
     pub rows_total: u64,
     pub rows_done: u64,
+}
+
+/// A row of `pg_stat_progress_copy`.
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct CopyProgress {
+    /// 0 for a query.
+    pub table: u32,
+    pub is_from_client: bool,
+    pub bytes: u64,
+    pub rows: u64,
 }
 
 impl IndexProgress {

@@ -116,9 +116,10 @@ impl Session {
             if !self.state.moved_into.is_empty() {
                 self.end_moves(LockWait::Wait);
             }
-            self.end_transaction(true)
+            self.end_transaction(true);
+            self.txn.fold_last_commit();
         } else {
-            self.rollback()
+            self.rollback();
         }
         outcome
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, Ddl, Discard, Statement};
 use lc_sql_types::{Error, Result, Type, Value};
 
+use super::activity::CopyProgress;
 use super::confirmation::confirmed;
 use super::cursor::{self, Cursor};
 use super::{Outcome, Output, Parsed, Role, Scope, Session, settings};
@@ -120,12 +121,10 @@ impl Session {
         {
             self.prepare_zone(name, *if_exists, zone)?;
         }
-        let outcome = self.build_online(ddl).and_then(|tag| match tag {
+        match self.build_online(ddl)? {
             Some(tag) => Ok(tag.to_owned()),
             None => ddl::execute(&mut self.schema_context()?, ddl),
-        });
-        self.state.process.activity.lock().progress = None;
-        outcome
+        }
     }
 
     fn discard(&mut self, what: Discard) -> Result<&'static str> {
@@ -180,6 +179,8 @@ impl Session {
             let mut cx = self.context()?;
             let copy = CopyIn::start(&mut cx, statement)?;
             out.begin_copy(true, copy.is_binary(), copy.column_count())?;
+            cx.session.process.activity.lock().copy =
+                Some(CopyProgress { table: copy.table(), is_from_client: true, bytes: 0, rows: 0 });
             self.copy = Some((copy, Scope::of(cx)));
             return Ok(Outcome::CopyIn);
         }
@@ -187,7 +188,12 @@ impl Session {
         let mut cx = self.context()?;
         let mut copy = CopyOut::start(&mut cx, statement)?;
         out.begin_copy(false, copy.is_binary(), copy.column_count())?;
+        let mut progress = CopyProgress { table: copy.table, ..CopyProgress::default() };
         while let Some(data) = copy.next(&mut cx)? {
+            if progress.rows.is_multiple_of(256) {
+                cx.session.process.activity.lock().copy = Some(progress);
+            }
+            (progress.rows, progress.bytes) = (progress.rows + 1, progress.bytes + data.len() as u64);
             out.copy_data(Some(data))?;
         }
         out.copy_data(None)?;
@@ -205,6 +211,9 @@ impl Session {
         let mut cx = scope.context(&self.txn, &mut self.state);
         let Some(data) = data else { return Ok(Outcome::Complete(format!("COPY {}", copy.finish(&mut cx)?))) };
         copy.feed(&mut cx, data)?;
+        if let Some(progress) = &mut cx.session.process.activity.lock().copy {
+            (progress.rows, progress.bytes) = (copy.count(), progress.bytes + data.len() as u64);
+        }
         self.copy = Some((copy, Scope::of(cx)));
         Ok(Outcome::CopyIn)
     }

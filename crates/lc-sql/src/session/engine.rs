@@ -2,30 +2,30 @@
 
 use std::sync::Arc;
 
+use lc_sql_txn::Spill;
 use parking_lot::Mutex;
 
 use super::Process;
-use crate::exec::TemporaryFiles;
 use crate::memory::MemoryPool;
 use crate::schema::SchemaCache;
 
 /// The memory and the list of a node's sessions.
 pub struct Engine {
     pub(crate) memory: Arc<MemoryPool>,
-    pub(crate) files: Option<Box<dyn TemporaryFiles>>,
+    pub(crate) spill: Option<Spill>,
     processes: Mutex<Vec<Arc<Process>>>,
 }
 
 impl Engine {
     /// All statements together may use `memory_bytes` for sorting, hashing and stored rows.
     pub fn new(memory_bytes: usize) -> Engine {
-        Engine { memory: Arc::new(MemoryPool::new(memory_bytes)), files: None, processes: Mutex::default() }
+        Engine { memory: Arc::new(MemoryPool::new(memory_bytes)), spill: None, processes: Mutex::default() }
     }
 
-    /// Lets statements keep rows in files, instead of failing for lack of memory.
+    /// Lets statements and transactions keep rows in files, instead of failing for lack of memory.
     #[must_use]
-    pub fn with_files(self, files: impl TemporaryFiles + 'static) -> Engine {
-        Engine { files: Some(Box::new(files)), ..self }
+    pub fn with_spill(self, spill: Spill) -> Engine {
+        Engine { spill: Some(spill), ..self }
     }
 
     /// The sessions on this node, including those that other nodes forward to it.

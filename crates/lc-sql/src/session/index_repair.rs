@@ -30,6 +30,9 @@ impl Session {
 
     /// Rebuilds one of them, and commits. Fails with 23505 if it is unique, and its rows now have duplicates.
     pub fn repair_index(&mut self, oid: u32) -> Result<()> {
+        if self.unattended(None, |session| session.repair_online(oid))? {
+            return Ok(());
+        }
         self.in_own_transaction(|cx| ddl::repair_index(cx, oid))
     }
 
@@ -53,13 +56,21 @@ impl Session {
     }
 
     fn in_own_transaction<T>(&mut self, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {
+        self.unattended(Some(LOCK_TIMEOUT), |session| work(&mut session.schema_context()?))
+    }
+
+    fn unattended<T>(
+        &mut self,
+        lock_timeout: Option<Duration>,
+        work: impl FnOnce(&mut Session) -> Result<T>,
+    ) -> Result<T> {
         self.state.process.activity.lock().is_hidden = true;
         self.begin_request();
         self.require_primary()?;
         // At the database's default level, every write during the wait for the lock could fail the rebuild.
         self.state.set("transaction_isolation", Some("read committed"), true)?;
-        self.txn.set_lock_timeout(Some(LOCK_TIMEOUT));
-        let outcome = self.schema_context().and_then(|mut cx| work(&mut cx));
+        self.txn.set_lock_timeout(lock_timeout);
+        let outcome = work(self);
         self.state.meter.accesses.take();
         match outcome {
             Ok(_) => self.commit(None)?,

@@ -1,11 +1,12 @@
 //! Runs the transactions of `ddl/online_index.rs`. The last one is that of the statement itself.
 
 use lc_sql_syntax::ast::Ddl;
+use lc_sql_txn::Waiter;
 use lc_sql_types::Result;
 
 use super::Session;
 use crate::context::Context;
-use crate::ddl::online_index::{self as steps, Begun};
+use crate::ddl::online_index::{self as steps, Begun, Filling};
 use crate::schema::{IndexPhase, Oid};
 
 impl Session {
@@ -36,6 +37,27 @@ impl Session {
         };
         self.fill_online(copy)?;
         self.committed(|cx| steps::swap(cx, oid, copy))?;
+        self.drop_online(copy)
+    }
+
+    /// Rebuilds an unusable index of a large table. False if it must be repaired in one transaction.
+    pub(super) fn repair_online(&mut self, oid: Oid) -> Result<bool> {
+        if self.drop_copies(oid)? {
+            return self.rebuild_online(oid).map(|()| true).inspect_err(|_| {
+                self.txn.rollback();
+                // Otherwise the next attempt does it.
+                _ = self.drop_copies(oid);
+            });
+        }
+        Ok(false)
+    }
+
+    fn drop_copies(&mut self, oid: Oid) -> Result<bool> {
+        let Some(copies) = self.committed(|cx| steps::plan_repair(cx, oid))? else { return Ok(false) };
+        copies.into_iter().try_for_each(|copy| self.drop_online(copy)).map(|()| true)
+    }
+
+    fn drop_online(&mut self, copy: Oid) -> Result<()> {
         self.committed(|cx| steps::wait_for_writers(cx, copy))?;
         self.committed(|cx| steps::set_phase(cx, copy, IndexPhase::DeleteOnly))?;
         self.committed(|cx| steps::wait_for_writers(cx, copy))?;
@@ -47,8 +69,14 @@ impl Session {
         self.committed(|cx| steps::wait_for_writers(cx, oid))?;
         self.committed(|cx| steps::set_phase(cx, oid, IndexPhase::WriteOnly))?;
         self.committed(|cx| steps::wait_for_writers(cx, oid))?;
-        let mut backfill = None;
-        while !self.committed(|cx| steps::fill(cx, oid, &mut backfill))? {}
+        let mut filling = Filling::default();
+        while !self.committed(|cx| steps::fill(cx, oid, &mut filling))? {}
+        if self.committed(|cx| steps::needs_comparison(cx, oid))? {
+            // A node that has this change of the schema has the backfill of every partition that it stores.
+            self.committed(|cx| steps::set_phase(cx, oid, IndexPhase::WriteOnly))?;
+            self.committed(|cx| steps::wait_for_writers(cx, oid))?;
+            self.committed(|cx| steps::compare(cx, oid))?;
+        }
         Ok(())
     }
 
@@ -56,6 +84,6 @@ impl Session {
     fn committed<T>(&mut self, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {
         self.state.attempt = Default::default();
         let result = work(&mut self.schema_context()?)?;
-        self.txn.commit(None).map(|()| result)
+        self.txn.commit(None).and_then(|()| self.state.process.check_interrupt()).map(|()| result)
     }
 }

@@ -14,13 +14,14 @@ impl Session {
         let process = self.state.process.clone();
         process.activity.lock().is_hidden = true;
         while process.check_interrupt().is_ok() {
-            if may_delete_maps() {
+            let has_more = if may_delete_maps() {
                 self.txn.maintain()
             } else {
-                self.txn.maintain_locks()
-            }
+                self.txn.maintain_locks();
+                false
+            };
             self.end_moves(lc_sql_txn::LockWait::NoWait);
-            process.park(interval);
+            process.park(if has_more { Duration::ZERO } else { interval });
             self.begin_request();
         }
     }

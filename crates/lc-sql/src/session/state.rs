@@ -146,8 +146,8 @@ impl State {
         &self.engine.memory
     }
 
-    pub fn files(&self) -> Option<&dyn crate::TemporaryFiles> {
-        self.engine.files.as_deref()
+    pub fn files(&self) -> Option<&dyn lc_sql_txn::TemporaryFiles> {
+        self.engine.spill.as_ref().map(|spill| &*spill.files)
     }
 
     /// Monotonic time.

@@ -132,13 +132,29 @@ pub(super) fn index_progress(rows: &mut Rows) -> Result<()> {
             if progress.is_online { " CONCURRENTLY" } else { "" },
         ];
         row! { rows;
-            pid: session.pid, datname: &*session.database,
-            datid: databases.iter().find(|database| database.name == session.database).map(|database| database.oid),
+            pid: session.pid, datid: database_oid(&databases, session), datname: &*session.database,
             relid: progress.table, index_relid: progress.index, command: &*command.concat(), phase: &*progress.phase,
             tuples_total: progress.rows_total as i64, tuples_done: progress.rows_done as i64,
         }
     }
     Ok(())
+}
+
+pub(super) fn copy_progress(rows: &mut Rows) -> Result<()> {
+    let (databases, overview) = (rows.cx.session.host.databases(), rows.cx.session.overview());
+    for session in overview.sessions.values().filter(|session| session.state == "active") {
+        let Some(copy) = session.copy else { continue };
+        row! { rows;
+            pid: session.pid, datid: database_oid(&databases, session), datname: &*session.database, relid: copy.table,
+            command: if copy.is_from_client { "COPY FROM" } else { "COPY TO" }, r#type: "PIPE",
+            bytes_processed: copy.bytes as i64, tuples_processed: copy.rows as i64,
+        }
+    }
+    Ok(())
+}
+
+fn database_oid(databases: &[crate::DatabaseInfo], session: &crate::session::Activity) -> Option<u32> {
+    databases.iter().find(|database| database.name == session.database).map(|database| database.oid)
 }
 
 fn lock_type(locked: Locked) -> &'static str {

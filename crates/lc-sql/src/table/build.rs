@@ -123,7 +123,12 @@ pub(crate) fn rebuild_index(cx: &mut Context, table: &mut Table, at: usize) -> R
 }
 
 fn fill_and_compare(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
-    everywhere(cx, table, &Work::BuildIndex(index.clone()))?;
+    everywhere(cx, table, &Work::BuildIndex(index.clone()))
+        .and_then(|()| require_unique_across_partitions(cx, table, index))
+}
+
+/// Fails if two partitions of a filled index have the same unique key.
+pub(crate) fn require_unique_across_partitions(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
     if !index.unique || table.is_key_local(index) {
         return Ok(());
     }
@@ -136,7 +141,8 @@ fn fill_and_compare(cx: &mut Context, table: &Table, index: &Index) -> Result<()
 fn compare_keys(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
     let (partitions, rules) = (readable(cx, table.partitions)?, IndexRules::bind(cx, table, index)?);
     cx.txn.catch_up(partitions)?;
-    let scan = |it| Scan::new(&Snapshot::latest(), index.storage.in_partition(it), KeyRange::all(), Direction::Forward);
+    let snapshot = cx.txn.current_in(partitions)?;
+    let scan = |it| Scan::new(&snapshot, index.storage.in_partition(it), KeyRange::all(), Direction::Forward);
     let (mut scans, mut heads): (Vec<_>, _) = (partitions.iter().map(scan).collect(), BTreeMap::new());
     let mut due: Vec<_> = (0..scans.len()).collect();
     let suffix = if index.deferrable { size_of::<RowId>() } else { 0 };
@@ -147,7 +153,9 @@ fn compare_keys(cx: &mut Context, table: &Table, index: &Index) -> Result<()> {
         if let Some(other) = heads.insert(key[..key.len() - suffix].to_vec(), at) {
             // Only the row tells whether the key has a NULL, and may therefore be repeated.
             let (id, mut key) = (row_id(id)?, EntryKey::default());
-            key.set(cx, index, &rules, id, &locked_row(cx, table, id)?)?;
+            let row =
+                fetch(cx.txn, &snapshot, table, id)?.ok_or_else(|| Error::internal("an indexed row is missing"))?;
+            key.set(cx, index, &rules, id, &row)?;
             if key.unique().is_some() {
                 return Err(duplicate(cx, table, index, &rules, id)?);
             }
@@ -249,10 +257,6 @@ impl Batch<'_> {
     }
 }
 
-fn locked_row(cx: &Context, table: &Table, id: RowId) -> Result<Vec<Value>> {
-    fetch(cx.txn, &Snapshot::latest(), table, id)?.ok_or_else(|| Error::internal("a row of a locked table is missing"))
-}
-
 pub(super) fn duplicate(
     cx: &mut Context,
     table: &Table,
@@ -260,9 +264,12 @@ pub(super) fn duplicate(
     rules: &IndexRules,
     id: RowId,
 ) -> Result<Error> {
-    let key = violation::index_key(cx, table, index, rules, &locked_row(cx, table, id)?)?;
-    let error = error!(UNIQUE_VIOLATION, "could not create unique index \"{}\"", index.name);
-    Ok(violation::in_table(cx, table, error.with_constraint(&index.name).with_detail(format!("{key} is duplicated."))))
+    let mut error = error!(UNIQUE_VIOLATION, "could not create unique index \"{}\"", index.name);
+    // Beside an online build, a writer may have deleted the row.
+    if let Some(row) = fetch(cx.txn, &Snapshot::latest(), table, id)? {
+        error = error.with_detail(format!("{} is duplicated.", violation::index_key(cx, table, index, rules, &row)?));
+    }
+    Ok(violation::in_table(cx, table, error.with_constraint(&index.name)))
 }
 
 /// Copies the rows to new storage, and sets the columns at some positions to expressions over the old row.

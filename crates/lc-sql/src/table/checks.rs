@@ -1,45 +1,21 @@
 //! The checks and cascades that run at the end of a statement or of the transaction.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use lc_sql_syntax::ast::Name;
 use lc_sql_txn::{Partition, Snapshot};
-use lc_sql_types::{Result, Value, bail};
+use lc_sql_types::{Result, bail};
 
-use super::children::{Removal, Unseen};
+use super::check_queue::{Check, CheckKind, Queue};
+use super::children::Unseen;
 use super::foreign_key::Links;
 use super::key::EntryKey;
 use super::scanned_keys::NewKeys;
 use super::unique::UniqueKey;
 use super::{Attempt, RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, violation};
 use crate::context::Context;
-use crate::memory::Reservation;
 use crate::schema::{Action, ConstraintKind, Object, Oid, Schema};
-
-#[derive(Clone)]
-pub(super) struct Check {
-    /// For [`CheckKind::NewKey`], the index.
-    pub constraint: Oid,
-    pub kind: CheckKind,
-}
-
-#[derive(Clone)]
-pub(super) enum CheckKind {
-    /// The row had a duplicate in the index of a deferrable constraint.
-    Unique(RowId),
-    /// The row has a new key in an invalid unique index.
-    NewKey(RowId),
-    /// The row's parent was missing or locked.
-    Child(RowId),
-    Parent(Removal),
-}
-
-/// Checks, which count against the memory of queries.
-#[derive(Default)]
-pub(super) struct Queue {
-    checks: Vec<Check>,
-    memory: Option<Reservation>,
-}
 
 /// The checks that a transaction has put off, and the effect of its `SET CONSTRAINTS`.
 #[derive(Default)]
@@ -47,7 +23,7 @@ pub(crate) struct Deferred {
     /// Keeps passed checks, because a rollback to a savepoint can undo the change that made them pass.
     queue: Queue,
     /// The positions in `queue` of the passed checks, in the order in which they passed.
-    passed: Vec<usize>,
+    passed: Vec<Range<usize>>,
     modes: Modes,
 }
 
@@ -65,76 +41,54 @@ pub(crate) struct DeferredMark {
     modes: Modes,
 }
 
-impl Queue {
-    pub fn len(&self) -> usize {
-        self.checks.len()
-    }
-
-    pub fn truncate(&mut self, len: usize) {
-        self.checks.truncate(len);
-    }
-
-    /// Empties the queue. The checks that are not returned wait for the end of the transaction.
-    fn take_due(&mut self, cx: &mut Context) -> Result<Vec<Check>> {
-        let mut due = Vec::new();
-        for check in std::mem::take(&mut self.checks) {
-            let schema = locked_schema(cx)?;
-            if cx.session.deferred.modes.defers(&schema, &check) {
-                let mut deferred = std::mem::take(&mut cx.session.deferred.queue);
-                let outcome = deferred.push(cx, check);
-                cx.session.deferred.queue = deferred;
-                outcome?;
-            } else {
-                due.push(check);
-            }
-        }
-        Ok(due)
-    }
-
-    pub fn push(&mut self, cx: &mut Context, check: Check) -> Result<()> {
-        let values = match &check.kind {
-            CheckKind::Parent(Removal { old, new, .. }) => {
-                old.iter().chain(new.iter().flatten()).map(Value::memory_bytes).sum()
-            }
-            CheckKind::Unique(_) | CheckKind::NewKey(_) | CheckKind::Child(_) => 0,
-        };
-        self.memory.get_or_insert_with(|| cx.reserve()).grow(size_of::<Check>() + values)?;
-        self.checks.push(check);
-        Ok(())
-    }
+/// Returns the checks that are due now. The others wait for the end of the transaction.
+fn take_due(cx: &mut Context, queue: Queue) -> Result<Queue> {
+    let (mut due, mut deferred) = (Queue::default(), std::mem::take(&mut cx.session.deferred.queue));
+    let outcome = queue.for_each(|_, check| {
+        let schema = locked_schema(cx)?;
+        if cx.session.deferred.modes.defers(&schema, check) { &mut deferred } else { &mut due }.push(cx, check.clone())
+    });
+    cx.session.deferred.queue = deferred;
+    outcome.map(|()| due)
 }
 
 impl Deferred {
     pub fn is_empty(&self) -> bool {
-        self.queue.checks.len() == self.passed.len()
+        self.queue.len() == self.passed.iter().map(Range::len).sum::<usize>()
     }
 
     pub fn mark(&self) -> DeferredMark {
-        DeferredMark { queued: self.queue.checks.len(), passed: self.passed.len(), modes: self.modes.clone() }
+        DeferredMark { queued: self.queue.len(), passed: self.passed.len(), modes: self.modes.clone() }
     }
 
     pub fn rollback_to(&mut self, mark: &DeferredMark) {
-        self.queue.checks.truncate(mark.queued);
+        self.queue.truncate(mark.queued);
         self.passed.truncate(mark.passed);
         self.modes = mark.modes.clone();
     }
 
     /// True if a change of this table is still unchecked.
-    pub fn concerns(&self, schema: &Schema, table: Oid) -> bool {
-        self.pending().map(|at| &self.queue.checks[at]).any(|check| {
-            schema.constraint(check.constraint).is_some_and(|(owner, constraint)| {
+    pub fn concerns(&self, schema: &Schema, table: Oid) -> Result<bool> {
+        let mut is_found = false;
+        self.for_each_pending(|_, check| {
+            is_found |= schema.constraint(check.constraint).is_some_and(|(owner, constraint)| {
                 match (&check.kind, &constraint.kind) {
                     (CheckKind::Parent(_), ConstraintKind::ForeignKey(key)) => key.parent == table,
                     _ => owner.oid == table,
                 }
-            })
-        })
+            });
+            Ok(())
+        })?;
+        Ok(is_found)
     }
 
-    fn pending(&self) -> impl Iterator<Item = usize> + use<> {
-        let mut is_pending = vec![true; self.queue.checks.len()];
-        self.passed.iter().for_each(|at| is_pending[*at] = false);
-        (0..is_pending.len()).filter(move |at| is_pending[*at])
+    fn for_each_pending(&self, mut visit: impl FnMut(usize, &Check) -> Result<()>) -> Result<()> {
+        let mut passed = self.passed.clone();
+        passed.sort_unstable_by_key(|positions| std::cmp::Reverse(positions.start));
+        self.queue.for_each(|at, check| {
+            passed.pop_if(|positions| positions.end <= at);
+            if passed.last().is_some_and(|positions| positions.contains(&at)) { Ok(()) } else { visit(at, check) }
+        })
     }
 }
 
@@ -152,13 +106,16 @@ impl Modes {
 }
 
 /// Works through the queue. Cascades append to it, so a long chain of rows needs no deep stack.
-pub(super) fn end_statement(cx: &mut Context, mut queue: Queue) -> Result<()> {
-    let due = queue.take_due(cx)?;
-    if due.iter().any(|check| matches!(check.kind, CheckKind::Parent(_))) {
-        run_all(cx, &due, &mut queue)
-    } else {
-        verify(cx, &due)
+pub(super) fn end_statement(cx: &mut Context, queue: Queue) -> Result<()> {
+    if queue.len() == 0 {
+        return Ok(());
     }
+    let (due, mut may_write) = (take_due(cx, queue)?, false);
+    due.for_each(|_, check| {
+        may_write |= matches!(check.kind, CheckKind::Parent(_));
+        Ok(())
+    })?;
+    if may_write { run_all(cx, &due) } else { verify(cx, &due) }
 }
 
 /// Runs all deferred checks, before a commit.
@@ -186,24 +143,33 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
         cx.session.deferred.modes.deferred.extend(found.iter().map(|constraint| (constraint.oid, deferred)));
     }
     cx.session.attempt = Attempt::default();
-    let (schema, deferred) = (locked_schema(cx)?, &cx.session.deferred);
-    let pending = deferred.pending().map(|at| (at, deferred.queue.checks[at].clone()));
-    let (positions, due): (Vec<_>, Vec<_>) = pending.filter(|(_, it)| !deferred.modes.defers(&schema, it)).unzip();
+    let (schema, deferred) = (locked_schema(cx)?, std::mem::take(&mut cx.session.deferred));
+    let (mut due, mut positions) = (Queue::default(), Vec::<Range<usize>>::new());
+    let outcome = deferred.for_each_pending(|at, check| {
+        if deferred.modes.defers(&schema, check) {
+            return Ok(());
+        }
+        let first = positions.pop_if(|earlier| earlier.end == at).map_or(at, |earlier| earlier.start);
+        positions.push(first..at + 1);
+        due.push(cx, check.clone())
+    });
+    cx.session.deferred = deferred;
+    outcome?;
     verify(cx, &due)?;
     cx.session.deferred.passed.extend(positions);
     Ok(())
 }
 
 /// Runs checks that write nothing, and so can run again without their statement.
-fn verify(cx: &mut Context, checks: &[Check]) -> Result<()> {
-    while !checks.is_empty() && rerunnable(cx, |cx| run_all(cx, checks, &mut Queue::default()))?.is_none() {
+fn verify(cx: &mut Context, checks: &Queue) -> Result<()> {
+    while checks.len() > 0 && rerunnable(cx, |cx| run_all(cx, checks))?.is_none() {
         cx.check_interrupts()?;
     }
     Ok(())
 }
 
 /// Runs checks and all their consequences with one batch of locks. Tasks need those locks, so they come last.
-fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> {
+fn run_all(cx: &mut Context, checks: &Queue) -> Result<()> {
     let (mut links, mut unseen, mut keys) = (Links::default(), Unseen::default(), NewKeys::default());
     let mut run = |cx: &mut Context, check: &Check, queue: &mut Queue| {
         cx.check_interrupts()?;
@@ -221,9 +187,10 @@ fn run_all(cx: &mut Context, checks: &[Check], queue: &mut Queue) -> Result<()> 
         }
     };
     batched(cx, |cx| {
-        checks.iter().try_for_each(|check| run(cx, check, queue))?;
-        while !queue.checks.is_empty() {
-            queue.take_due(cx)?.iter().try_for_each(|check| run(cx, check, queue))?;
+        let mut queue = Queue::default();
+        checks.for_each(|_, check| run(cx, check, &mut queue))?;
+        while queue.len() > 0 {
+            take_due(cx, std::mem::take(&mut queue))?.for_each(|_, check| run(cx, check, &mut queue))?;
         }
         Ok(())
     })?;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use lc_sql_txn::{Isolation, LockMode, LockName, LockWait, Partition, Partitions, Snapshot, StorageId};
 use lc_sql_types::{Error, Result, Value, error};
 
-use super::checks::Queue;
+use super::check_queue::Queue;
 use super::foreign_key::{Link, Links, leading_keys};
 use super::partitions::{restriction, within};
 use super::{Reader, RowId, Writer, fetch, readable, row_lock, row_storage, rules, task, violation};

@@ -40,7 +40,7 @@ pub(crate) fn lock_row(
             bail!(LOCK_NOT_AVAILABLE, "could not obtain lock on row in relation \"{}\"", table.name);
         }
         Ok(RowLock::Skipped)
-    } else if txn.has_written(snapshot, storage, &key) {
+    } else if txn.has_written(snapshot, storage, &key)? {
         Ok(RowLock::Written)
     } else if mode == LockMode::FOR_KEY_SHARE && has_kept_keys(txn, snapshot, table, id)? {
         Ok(RowLock::Locked)

@@ -84,7 +84,7 @@ pub(super) fn invalidate_all(
     unbatched(cx, |cx| cx.txn.lock_in_all(partitions, lock, LockMode::Exclusive))?;
     let known = std::mem::replace(schema, locked_schema(cx)?);
     // Another writer of the same statement may have come first.
-    if !cx.txn.has_written(&cx.snapshot, StorageId::SCHEMA, &table.oid.to_be_bytes()) {
+    if !cx.txn.has_written(&cx.snapshot, StorageId::SCHEMA, &table.oid.to_be_bytes())? {
         if !is_unchanged(&known, schema, table.oid) {
             return Err(request_rerun(cx));
         }

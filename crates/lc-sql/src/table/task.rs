@@ -6,7 +6,7 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, SqlState, Type, Value};
 
 use super::children::find_children_in;
-use super::{RowCopy, build, readable, restored};
+use super::{Backfill, RowCopy, build, readable, restored};
 use crate::context::Context;
 use crate::schema::encoding::{self, Stored, corrupt, records, variants};
 use crate::schema::{ColumnId, Constraint, Index, Oid, Table};
@@ -56,6 +56,11 @@ pub(super) enum Task {
         time_ms: u64,
         copies: Vec<RowCopy>,
     },
+    /// It is a transaction of its own, so the coordinator must have no locks in the partition.
+    Backfill {
+        index: Oid,
+        position: Backfill,
+    },
 }
 
 struct Request {
@@ -72,7 +77,7 @@ records! {
 }
 
 variants! {
-    Task { 1 Rows { table work }, 2 Children { constraint keys }, 3 Restore { database time_ms copies } }
+    Task { 1 Rows { table work }, 2 Children { constraint keys }, 3 Restore { database time_ms copies }, 4 Backfill { index position } }
     Work {
         1 BuildIndex(it), 2 CompareKeys(it), 3 Rewrite { into changes }, 4 NotNull(it), 5 Validate(it),
         6 FindLabel { ty region }, 7 FindRow, 8 Redo { into changes }
@@ -128,6 +133,7 @@ pub(crate) fn run_task(cx: &mut Context, request: &[u8]) -> Result<Vec<u8>> {
         Task::Children { constraint, keys } => {
             find_children_in(cx, partition, constraint, &keys).map(|found| encoding::encode(&found.map(|at| at as u32)))
         }
+        Task::Backfill { index, position } => position.run_task(cx, index, partition),
         Task::Restore { database, time_ms, copies } => {
             let past = restored::open_for_task(cx, &database, time_ms, &copies)?;
             restored::copy_rows(cx, &past, partition, &copies).map(|()| vec![past.is_complete.into()])

@@ -9,7 +9,8 @@ use lc_sql_txn::{
 use lc_sql_types::{Result, Value, bail, encode_row, error};
 
 use super::bulk::Bulk;
-use super::checks::{self, Check, CheckKind, Queue};
+use super::check_queue::{Check, CheckKind, Queue};
+use super::checks;
 use super::children::Removal;
 use super::foreign_key::{Links, values_of};
 use super::key::EntryKey;
@@ -234,7 +235,7 @@ impl Writer {
                 return Ok(Some((id, Vec::new())));
             }
             // The statement's inserts into new storage may have left the write buffer.
-            if cx.txn.has_written(snapshot, storage, &key)
+            if cx.txn.has_written(snapshot, storage, &key)?
                 || cx.txn.is_new(storage) && cx.txn.get(snapshot, storage, &key)?.is_none()
             {
                 bail!(CARDINALITY_VIOLATION, "ON CONFLICT DO UPDATE command cannot affect row a second time");

@@ -10,6 +10,7 @@
 
 mod departures;
 mod event;
+mod overlays;
 mod reader;
 mod rows;
 mod tasks;
@@ -27,7 +28,8 @@ use super::{
     is_importing, lowered, notices, shard_of, slots,
 };
 use crate::{CommitState, Member};
-use tasks::{Place, Task};
+use overlays::OverlayReader;
+use tasks::{Place, Task, Work};
 use writes::Writes;
 
 pub(in crate::member) use departures::record_departures;
@@ -51,7 +53,7 @@ impl Feed {
         let held = partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| is_held(member, table));
         reader.partitions = held.map(|(number, _)| number).collect();
         let step = if !reader.queue.is_empty() {
-            self.run_tasks(member, &mut reader)
+            self.run_tasks(member, &mut reader)?
         } else if reader.undo.is_some() {
             self.undo_ddl(member, &mut reader)?
         } else if reader.schema.is_none() || !reader.committed.is_empty() {
@@ -85,6 +87,37 @@ impl Feed {
         Ok(self.deliver(member, notice.into_iter().map(Item::Event).collect()))
     }
 
+    /// Begins a snapshot at a cursor that is not between a large commit and its last fold. Folds give no events, so
+    /// the rows that they write later would be missing.
+    pub(super) fn begin_database_snapshot(&mut self, member: &Member) -> Step {
+        match self.last_overlays(member) {
+            Err(why) => return Step::Waiting(why),
+            Ok(ends) if ends.iter().all(|dot| self.cursor.passed.covers(*dot)) => {}
+            Ok(_) => {
+                self.cursor.passed.merge(member.replicator.applied());
+                self.rewind(member);
+            }
+        }
+        self.announce(member, Event::SnapshotBegins, Mode::Snapshot(0))
+    }
+
+    /// The entries that have ended each partition's last overlay. Fails while one remains.
+    fn last_overlays(&self, member: &Member) -> Result<Vec<Dot>, String> {
+        let mut ends = Vec::new();
+        // The rows of a database that has left the shard are sent by the next one.
+        let is_here = self.cursor.next_database_move(&member.tables).is_none();
+        for (_, table) in partitions(&member.tables, &self.cursor.table).filter(|it| is_here && is_held(member, it.1)) {
+            if !has_readable_rows(member) {
+                return Err(REPAIRING.to_owned());
+            }
+            match rows::overlay_state(member, &table.name).map_err(|error| error.to_string())? {
+                Some((_, true)) => return Err("a large commit is being stored".to_owned()),
+                state => ends.extend(state.map(|(dot, _)| dot)),
+            }
+        }
+        Ok(ends)
+    }
+
     fn read_schema(&mut self, member: &Member) -> Result<Step, FeedError> {
         let (table, applied) = (self.cursor.table.clone(), member.replicator.applied());
         let departure = Departure::after(member, &self.cursor)?;
@@ -97,7 +130,10 @@ impl Feed {
                 Err(error) => return Ok(Step::Waiting(error.to_string())),
             },
         };
-        if matches!(self.cursor.mode, Mode::Snapshot(_)) {
+        if matches!(self.cursor.mode, Mode::Snapshot(_)) && !applied.covers_all(&self.cursor.passed) {
+            if let Err(why) = self.last_overlays(member) {
+                return Ok(Step::Waiting(why));
+            }
             // The rest of the snapshot lacks the entries that this node lacks, so they must follow as changes.
             self.cursor.lower(|replica| applied.get(replica));
         }
@@ -190,30 +226,40 @@ impl Feed {
                 rows.retain(|write| !excluded.contains(&write.partition));
             }
             reader.taken.raise(dot.replica, dot.seq);
+            writes.overlays.retain(|overlay| !excluded.contains(&overlay.partition));
             let region = member.region_of(dot.replica.node()).to_owned();
             reader.committed.push_back((SqlCommit { dot, time_ms: entry.hlc.ms(), region }, writes));
         }
         Ok(if reader.committed.is_empty() { Step::Waiting(UNCOMMITTED.to_owned()) } else { Step::Read })
     }
 
-    fn run_tasks(&mut self, member: &Member, reader: &mut SqlReader) -> Step {
+    fn run_tasks(&mut self, member: &Member, reader: &mut SqlReader) -> Result<Step, FeedError> {
         let (mut items, mut bytes) = (Vec::new(), 0);
         while let Some((source, tasks)) =
             reader.queue.front_mut().filter(|_| items.len() < ITEMS_MAX && bytes < BYTES_MAX)
         {
             match tasks.pop_front() {
-                Some(Task { place, table, event: Some(event) }) => {
+                Some(Task { place, table, work: Work::Event(event) }) => {
                     bytes += if let SqlEvent::Set(row, _) = &event { row.stored.len() } else { 0 };
                     items.extend([Item::Event(Event::Sql(table, event)), Item::Advance(place.advance(*source))]);
                 }
                 Some(scan) if Place::reached(&self.cursor, *source) >= Some(scan.place) => {}
+                Some(task @ Task { work: Work::Overlay(..), .. }) => {
+                    let source = *source;
+                    tasks.push_front(task);
+                    return if items.is_empty() {
+                        self.read_overlay(member, reader, source)
+                    } else {
+                        Ok(self.deliver(member, items))
+                    };
+                }
                 // The rows have left the shard, and the next one sends them.
                 Some(_) if self.cursor.next_database_move(&member.tables).is_some() => {}
                 Some(scan) => {
                     // A page depends on the cursor, so the items before it are delivered first.
                     let page = items.is_empty().then(|| self.read_page(member, &reader.database, *source, &scan));
                     tasks.push_front(scan);
-                    return page.unwrap_or_else(|| self.deliver(member, items));
+                    return Ok(page.unwrap_or_else(|| self.deliver(member, items)));
                 }
                 None => {
                     items.push(Item::Advance(match *source {
@@ -224,7 +270,30 @@ impl Feed {
                 }
             }
         }
-        self.deliver(member, items)
+        Ok(self.deliver(member, items))
+    }
+
+    /// Continues the first task, which stands for rows of a large commit.
+    fn read_overlay(&mut self, member: &Member, reader: &mut SqlReader, source: Source) -> Result<Step, FeedError> {
+        let first = reader.queue.front().and_then(|(_, tasks)| tasks.front());
+        let Some(Task { place, table, work: Work::Overlay(overlay, commit) }) = first else { return Ok(Step::Read) };
+        let (origin, is_deleted) = ((reader.database.as_str(), commit.dot), place.is_of_deletions());
+        let blocks =
+            reader.overlay.get_or_insert_with(|| OverlayReader::new(member, origin, overlay, table.map, is_deleted));
+        if blocks.rows.is_empty() && !blocks.is_complete {
+            return blocks.prepare(member);
+        }
+        let (reached, mut items) = (Place::reached(&self.cursor, source), Vec::new());
+        for row in
+            blocks.rows.drain(..blocks.rows.len().min(ITEMS_MAX)).filter(|row| Some(place.at_row(row.id)) > reached)
+        {
+            let advance = place.at_row(row.id).advance(source);
+            items.extend([Item::Event(Event::Sql(table.clone(), place.change(row, commit))), Item::Advance(advance)]);
+        }
+        if reader.overlay.take_if(|blocks| blocks.rows.is_empty() && blocks.is_complete).is_some() {
+            items.push(Item::Advance(place.advance(source)));
+        }
+        Ok(self.deliver(member, items))
     }
 
     /// Reads rows of a snapshot. A row that a later entry has written may need a later schema, and comes as a change.

@@ -17,6 +17,8 @@ pub enum SqlRemains {
     Garbage,
     /// The locks of prepared transactions, whose names have key values.
     Locks,
+    /// The blocks of a large commit. Until their fold, the maps still have the rows that it has deleted.
+    Overlay,
 }
 
 /// The names of some records, each with its write, and the name at which the next page begins.
@@ -25,7 +27,12 @@ type Page = (Vec<(Bytes, Dot)>, Option<Bytes>);
 impl SqlRemains {
     /// Their map in a partition's table.
     pub fn key(self, table: &str) -> Vec<u8> {
-        SqlKey::Map(if self == SqlRemains::Locks { 2 } else { 1 }).in_table(table)
+        let map = match self {
+            SqlRemains::Receipts | SqlRemains::Garbage => SqlKey::Map(1),
+            SqlRemains::Locks => SqlKey::Map(2),
+            SqlRemains::Overlay => SqlKey::OVERLAY,
+        };
+        map.in_table(table)
     }
 
     /// The next records in that map. The first page begins at the empty name.
@@ -33,7 +40,7 @@ impl SqlRemains {
         let (prefix, bytes_min): (&[u8], _) = match self {
             SqlRemains::Receipts => (b"c", RECEIPT_AT + 1),
             SqlRemains::Garbage => (b"g", 0),
-            SqlRemains::Locks => (b"", 0),
+            SqlRemains::Locks | SqlRemains::Overlay => (b"", 0),
         };
         let (name_at, mut cells) = (element_prefix(key, Kind::Map).len(), Vec::new());
         let [from, all] = [from.max(prefix), prefix].map(|name| element_row(key, Kind::Map, name));

@@ -10,10 +10,17 @@ use crate::Error;
 pub type Element<'a> = (&'a [u8], &'a [u8]);
 
 impl Restoring {
-    /// Visits the names and values of a map in their order, until `visit` returns false.
-    pub fn each_in_map(&self, key: &[u8], visit: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> Result<(), Error> {
+    /// Visits the names and values of a map in their order, from a name on, until `visit` returns false.
+    pub fn each_in_map(
+        &self,
+        key: &[u8],
+        from: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), Error> {
         let (prefix, mut outcome) = (element_prefix(key, Kind::Map), Ok(()));
-        self.records.scan(&prefix, &past(&prefix), &mut |row, value| match Cell::decode(value.clone()) {
+        self.records.scan(&element_row(key, Kind::Map, from), &past(&prefix), &mut |row, value| match Cell::decode(
+            value.clone(),
+        ) {
             Ok(cell) => cell.winner().is_none_or(|it| visit(&row[prefix.len()..], &it.value)),
             Err(error) => {
                 outcome = Err(RowError::from(error));

@@ -182,8 +182,9 @@ fn only_remove(ops: &[Op]) -> bool {
     let is_reply = |op: &Op| op.key().is_some_and(|key| KeyClass::of(key).may_accompany_deletion());
     let is_note = |op: &Op| is_reply(op) || lc_db::is_stream_total(op);
     // `DROP TABLE` frees space by changing a database's descriptors and counters, which are small.
-    let is_sql_metadata =
-        |op: &Op| matches!(op.key().and_then(|key| SqlKey::parse(key)), Some((_, SqlKey::Map(0..=3))));
+    let is_sql_metadata = |op: &Op| {
+        matches!(op.key().and_then(|key| SqlKey::parse(key)), Some((_, SqlKey::Map(0..=3) | SqlKey::OVERLAY_STATE)))
+    };
     let may_use_reserve = |op: &Op| op.key().is_some_and(|key| KeyClass::of(key).may_use_reserve());
     ops.iter().all(|op| removes(op) || is_sql_metadata(op) || may_use_reserve(op))
         || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)

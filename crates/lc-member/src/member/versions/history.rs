@@ -11,6 +11,7 @@ use lc_db::{MapAt, MapError, MapVersion, PinnedVersion, Versions};
 use lc_policy::{Ack, DiscardedRange, Primary, SqlKey, Tables};
 
 use super::Origin;
+use super::frozen::Frozen;
 use super::images::Images;
 
 #[derive(Default)]
@@ -36,6 +37,9 @@ pub(super) struct History {
     /// The last entry that keeps [`Versions::has_plain_tail`] false until it is committed.
     last_not_plain: u64,
     term: Arc<AtomicU64>,
+    /// The last entry that has begun or ended an overlay, and [`Versions::overlay_changed`].
+    last_of_overlay: u64,
+    overlay_changed: Arc<AtomicU64>,
     /// Held by the readers of `committed`.
     pin: Arc<()>,
     /// The earlier versions that have readers, in order.
@@ -43,6 +47,8 @@ pub(super) struct History {
     /// For each map that has changed without images, the first version at which it can be read.
     replaced: BTreeMap<Vec<u8>, u64>,
     pub images: Images,
+    /// The versions that have left `pins`, in order.
+    frozen: Vec<Frozen>,
 }
 
 /// What the catalogue says about the database's writers.
@@ -82,7 +88,32 @@ impl History {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.images.bytes()
+        self.images.bytes() + self.frozen.iter().map(|frozen| frozen.images.bytes()).sum::<usize>()
+    }
+
+    pub(super) fn frozen_count(&self) -> usize {
+        self.frozen.len()
+    }
+
+    /// Whether readers of earlier versions keep this many bytes of images from being pruned.
+    pub(super) fn is_held_back(&self, bytes: usize) -> bool {
+        self.images.bytes() > bytes && !self.pins.is_empty() && !self.images.can_prune(self.oldest_unfrozen())
+    }
+
+    /// Moves those readers to the present rows and images.
+    pub(super) fn freeze(&mut self, rows: lc_store::Snapshot) {
+        let later = self.images.after(self.committed);
+        let (pins, images) = (std::mem::take(&mut self.pins), std::mem::replace(&mut self.images, later));
+        self.frozen.push(Frozen { pins, rows, images, changed: BTreeSet::new() });
+    }
+
+    /// Takes the frozen versions away from their readers, so that the store can delete their files.
+    pub(super) fn expire_frozen(&mut self) {
+        self.frozen.clear();
+    }
+
+    pub(super) fn frozen_with(&self, version: u64) -> Option<&Frozen> {
+        self.frozen.iter().find(|frozen| frozen.has(version))
     }
 
     pub(super) fn is_interrupted(&self) -> bool {
@@ -112,10 +143,12 @@ impl History {
     /// Ends every version, because the rows have changed without an entry, or contain discarded ones.
     pub(super) fn interrupt(&mut self) {
         self.end_term();
+        self.overlay_changed.store(u64::MAX, Ordering::Relaxed);
         if self.first.take().is_some() {
             let dots = self.pending.drain(..).map(|it| it.dot).chain(self.inherited.iter().map(|it| it.1));
             self.unsettled = Some(dots.map(|dot| dot.replica).collect());
             self.pins.clear();
+            self.frozen.clear();
             self.replaced.clear();
             (self.pin, self.images) = Default::default();
         }
@@ -129,6 +162,7 @@ impl History {
             inherited.retain(|(_, dot)| dot.replica != me);
         }
         self.applied = number;
+        self.note_overlay_change();
         (self.first, self.inherited) = (Some(self.applied), inherited);
         (self.committed, self.schema, self.committed_dot) = (self.applied, self.applied, None);
     }
@@ -163,6 +197,12 @@ impl History {
         }
     }
 
+    /// The last entry begins or ends an overlay.
+    pub(super) fn note_overlay_change(&mut self) {
+        self.last_of_overlay = self.applied;
+        self.overlay_changed.store(u64::MAX, Ordering::Relaxed);
+    }
+
     /// The last entry changes a map without keeping its earlier values.
     pub(super) fn replace_map(&mut self, key: &[u8]) {
         self.replaced.insert(key.to_vec(), self.applied);
@@ -181,6 +221,9 @@ impl History {
         let Some(&Pending { number, .. }) = candidates.find(|pending| Some(pending.dot) == writer) else {
             return self.interrupt();
         };
+        for frozen in self.frozen.iter_mut().filter(|frozen| !frozen.changed.contains(key)) {
+            frozen.changed.insert(key.to_vec());
+        }
         if self.replaced.get(key).is_none_or(|&replaced| replaced < number) {
             self.images.add(row, number, old, |versions| {
                 let next_pin = self.pins.get(self.pins.partition_point(|&(pinned, _)| pinned < versions.start));
@@ -204,20 +247,32 @@ impl History {
             }
             self.pending.pop_front();
         }
+        if self.committed >= self.last_of_overlay && self.first_readable().is_ok() {
+            self.overlay_changed.store(self.last_of_overlay, Ordering::Relaxed);
+        }
         self.pins.retain(|(_, pin)| pin.strong_count() > 0);
+        self.frozen.retain_mut(|frozen| {
+            frozen.pins.retain(|(_, pin)| pin.strong_count() > 0);
+            !frozen.pins.is_empty()
+        });
         let oldest = self.oldest();
         self.replaced.retain(|_, number| *number > oldest);
-        self.images.prune(oldest);
+        self.images.prune(self.oldest_unfrozen());
     }
 
     /// Takes the oldest version away from its readers, unless memory is about to be freed anyway.
     pub(super) fn expire_oldest(&mut self) {
-        if !self.pins.is_empty() && !self.images.can_prune(self.oldest()) {
+        if self.is_held_back(0) {
             self.pins.remove(0);
         }
     }
 
     fn oldest(&self) -> u64 {
+        let mut frozen = self.frozen.iter().flat_map(|frozen| &frozen.pins);
+        frozen.find(|(_, pin)| pin.strong_count() > 0).map_or_else(|| self.oldest_unfrozen(), |&(number, _)| number)
+    }
+
+    fn oldest_unfrozen(&self) -> u64 {
         self.pins.iter().find(|(_, pin)| pin.strong_count() > 0).map_or(self.committed, |&(number, _)| number)
     }
 
@@ -242,6 +297,7 @@ impl History {
             has_plain_tail: self.last_not_plain <= self.committed,
             shown_elsewhere: if self.home.has_read_leases { self.applied } else { self.last_of_peer },
             term: &self.term,
+            overlay_changed: &self.overlay_changed,
         })
     }
 
@@ -277,7 +333,8 @@ impl History {
         if version < self.first_readable()? || self.replaced.get(map.key).is_some_and(|&first| version < first) {
             return Err(MapError::Replaced);
         }
-        if version < self.oldest() { Err(MapError::TooOld) } else { Ok(version) }
+        let is_kept = version >= self.oldest_unfrozen() || self.frozen_with(version).is_some();
+        if is_kept { Ok(version) } else { Err(MapError::TooOld) }
     }
 }
 

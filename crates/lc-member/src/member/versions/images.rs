@@ -68,6 +68,17 @@ impl Images {
         }
     }
 
+    /// A copy of what the versions from this one on need.
+    pub(super) fn after(&self, version: u64) -> Images {
+        let mut copy = Images::default();
+        for (row, RowImages(images)) in self.rows.iter().filter(|(_, images)| images.last_number() > version) {
+            for image in images.iter().filter(|image| image.number > version) {
+                copy.add(row, image.number, image.value.as_ref(), |_| true);
+            }
+        }
+        copy
+    }
+
     pub(super) fn get(&self, row: &[u8]) -> Option<&RowImages> {
         self.rows.get(row)
     }

@@ -8,11 +8,13 @@ use lc_crdt::{Cell, Head, Kind, RowError, element_prefix, element_row, head_row,
 use lc_db::{MapAt, MapError, Names, PinnedVersion, VersionedMaps, Versions};
 use lc_policy::{SqlKey, Writers};
 
+use super::frozen::{COMPARED_MAX, Frozen};
 use super::history::History;
-use super::images::RowImages;
+use super::images::{Images, RowImages};
 use crate::member::Member;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::member::storage::map_lengths::is_placeholder;
+use crate::member::storage::remote_rows::row_error;
 
 impl VersionedMaps for Member {
     fn versions(&self, table: &str) -> Result<Versions<'_>, MapError> {
@@ -63,9 +65,11 @@ impl VersionedMaps for Member {
     fn element(&self, map: MapAt<'_>, name: &[u8]) -> Result<Option<Bytes>, MapError> {
         let (history, row) = (history(self, map.table)?, element_row(map.key, Kind::Map, name));
         let version = history.resolve(map)?;
-        let cell = match history.images.get(&row).and_then(|images| images.at(version)) {
-            Some(image) => image.cloned(),
-            None => self.records.get_unlocked(&row)?,
+        let frozen = history.frozen_with(version);
+        let cell = match (images_of(history, frozen).get(&row).and_then(|images| images.at(version)), frozen) {
+            (Some(image), _) => image.cloned(),
+            (None, Some(frozen)) => frozen.rows.get(&row).map_err(row_error)?,
+            (None, None) => self.records.get_unlocked(&row)?,
         };
         Ok(cell.map(|cell| Cell::with_value(&cell, |value| cell.slice_ref(value))).transpose()?)
     }
@@ -79,10 +83,15 @@ impl VersionedMaps for Member {
     ) -> Result<Option<Vec<u8>>, MapError> {
         let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
         let (version, prefix) = (history.resolve(map)?, &from[..from.len() - names.0.len()]);
-        let mut images = history.images.range(&from..&to);
+        let frozen = history.frozen_with(version);
+        let mut images = images_of(history, frozen).range(&from..&to);
         let images = std::iter::from_fn(|| if down { images.next_back() } else { images.next() }).peekable();
         let mut merge = Merge { images, version, down, prefix: prefix.len(), visit, rows_left: ROWS_MAX, end: None };
-        let edge = self.records.scan_unlocked(&from..&to, down, &mut |row, cell| merge.stored(row, cell))?;
+        let stored = &mut |row: &[u8], cell: &Bytes| merge.stored(row, cell);
+        let edge = match frozen {
+            Some(frozen) => frozen.rows.visit(&from, &to, down, stored).map(|()| None).map_err(row_error)?,
+            None => self.records.scan_unlocked(&from..&to, down, stored)?,
+        };
         if merge.end.is_none() {
             merge.images_while(|row| edge.as_deref().is_none_or(|edge| (row < edge) != down));
         }
@@ -93,8 +102,20 @@ impl VersionedMaps for Member {
         let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
         let version = history.resolve(map)?;
         history.check_images(map)?;
-        let mut images = history.images.range(&from..&to);
-        Ok(version < history.versions()?.applied && images.any(|(_, images)| images.at(version).is_some()))
+        let frozen = history.frozen_with(version);
+        let mut images = images_of(history, frozen).range(&from..&to);
+        if version < history.versions()?.applied && images.any(|(_, images)| images.at(version).is_some()) {
+            return Ok(true);
+        }
+        let Some(frozen) = frozen.filter(|frozen| frozen.changed.contains(map.key)) else { return Ok(false) };
+        // A cell has the dot of its write, so it differs even if the value is the same.
+        let (earlier, mut differs) = (frozen.first_rows(&from, &to).map_err(row_error)?, false);
+        let (is_too_long, mut earlier) = (earlier.len() > COMPARED_MAX, earlier.iter());
+        let edge = self.records.scan_unlocked(&from..&to, false, &mut |row, cell| {
+            differs = earlier.next().is_none_or(|earlier| earlier.0 != row || earlier.1 != cell);
+            !differs
+        })?;
+        Ok(differs || is_too_long || edge.is_some() || earlier.next().is_some())
     }
 
     fn element_count(&self, key: &[u8]) -> Result<u64, MapError> {
@@ -106,6 +127,10 @@ impl VersionedMaps for Member {
 
 fn history<'a>(member: &'a Member, table: &str) -> Result<&'a History, MapError> {
     member.records.histories.partitions.get(table.as_bytes()).ok_or(MapError::NoDatabase)
+}
+
+fn images_of<'a>(history: &'a History, frozen: Option<&'a Frozen>) -> &'a Images {
+    frozen.map_or(&history.images, |frozen| &frozen.images)
 }
 
 fn rows_of(key: &[u8], (from, to): Names<'_>) -> [Vec<u8>; 2] {

@@ -60,6 +60,8 @@ const WORKLOADS: [Workload; 4] = [
 pub(super) struct Sql {
     bug: Option<SqlBug>,
     workload: Workload,
+    /// If set, transactions of a few rows spill their writes and locks, and commit through overlays.
+    transaction_bytes: Option<usize>,
     /// The tables of the database's partitions.
     pub tables: Vec<&'static str>,
     /// Whether the SQL tables of the lists have been created.
@@ -81,12 +83,19 @@ impl FailoverScenario {
     /// Runs a SQL workload through faults and recovery. Four consecutive seeds cover the bank and all levels.
     pub fn run_sql(seed: u64, options: FailoverOptions, bug: Option<SqlBug>) -> FailoverReport {
         let workload = bug.map_or(WORKLOADS[seed as usize % WORKLOADS.len()], SqlBug::workload);
-        let sql = Sql { bug, workload, ..Sql::default() };
+        let transaction_bytes = match bug {
+            Some(bug) => bug.needs_overlays().then_some(TRANSACTION_BYTES[0]),
+            None => TRANSACTION_BYTES.get(seed as usize / WORKLOADS.len() % 5).copied(),
+        };
+        let sql = Sql { bug, workload, transaction_bytes, ..Sql::default() };
         let mut run = FailoverScenario::new(seed, FailoverOptions { blocks: true, ..options }, None, Some(sql));
         let divisors = if workload == Workload::Bank { [2, 4, 10] } else { [5, 10, 30] };
         run.sim.network.speed_up(divisors[run.sim.rng.below(3) as usize]);
         // A commit passes its locks on early only if it has stayed within a budget, as on a real node.
         run.places.iter_mut().for_each(|place| _ = place.machine.settings.slices.get_or_insert_default());
+        if transaction_bytes.is_some() {
+            run.places.iter_mut().for_each(|place| place.machine.settings.images_before_freeze_bytes = 1024);
+        }
         run.begin_life();
         let world = Arc::new(Mutex::new(run));
         run_clients(&world, 1 + CLIENTS, BUSY + FINISH_MAX, &|number, client| match (number, workload) {
@@ -208,6 +217,8 @@ fn region_names() -> [String; REGIONS] {
 }
 
 const MAINTAIN_EVERY: Duration = ms(500);
+/// With the first, most transactions are large. With the second, those of one row are not.
+const TRANSACTION_BYTES: [usize; 2] = [200, 500];
 const CLIENTS: usize = 6;
 /// How long clients may take after the last fault.
 const FINISH_MAX: Duration = Duration::from_secs(60);

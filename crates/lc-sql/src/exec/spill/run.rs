@@ -1,8 +1,8 @@
 //! A temporary file of rows. Each has its length in four bytes, and then its values in their stored form.
 
+use lc_sql_txn::TemporaryFile;
 use lc_sql_types::{Error, Result, Value, decode_value, encode_value};
 
-use super::TemporaryFile;
 use crate::exec::Machine;
 
 pub(crate) struct Run {

@@ -11,6 +11,7 @@ use super::super::cursor::Mode;
 use super::super::journal::{CORRUPT, JournalReader};
 use super::super::progress::Source;
 use super::super::{Cursor, FeedError};
+use super::overlays::OverlayReader;
 use super::tasks::{self, Place, SqlTables, Task, WHOLE_SNAPSHOT};
 use super::writes::{DescriptorChanges, Writes};
 use super::{DecodeTables, SqlCommit, SqlTable};
@@ -32,6 +33,8 @@ pub(in super::super) struct SqlReader {
     pub(super) committed: VecDeque<(SqlCommit, Writes)>,
     /// The tasks that the consumer lacks, by their source.
     pub(super) queue: VecDeque<(Source, VecDeque<Task>)>,
+    /// Set while the first task reads a large commit.
+    pub(super) overlay: Option<OverlayReader>,
 }
 
 pub(super) struct Schema {
@@ -47,6 +50,9 @@ impl SqlReader {
         cursor: &Cursor,
         decode: DecodeTables,
     ) -> Result<(), FeedError> {
+        if let Some(overlay) = &mut self.overlay {
+            return overlay.read();
+        }
         for payload in journal.read_entries(&self.taken)? {
             self.decoded.push_back(Writes::decode(payload, &self.database).map_err(|_| FeedError::expired(CORRUPT))?);
         }
@@ -72,9 +78,9 @@ impl SqlReader {
                 let old = old.insert(std::mem::replace(&mut schema, self.decode_schema(decode)?));
                 tasks = tasks::of_ddl(&old.tables, &schema.tables, &self.partitions);
             }
-            tasks.extend(tasks::of_rows(writes, commit, |write| {
-                let before = old.as_ref().unwrap_or(&schema).by_map.get(&write.map)?;
-                schema.by_map.get(&write.map).filter(|table| table.has_rows_of(before))
+            tasks.extend(tasks::of_rows(writes, commit, |map| {
+                let before = old.as_ref().unwrap_or(&schema).by_map.get(&map)?;
+                schema.by_map.get(&map).filter(|table| table.has_rows_of(before))
             }));
             if !cursor.passed.covers(dot) {
                 self.enqueue(cursor, Source::Op(dot, 0), tasks);

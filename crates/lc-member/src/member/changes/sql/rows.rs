@@ -10,6 +10,7 @@ use lc_policy::SqlKey;
 use super::super::Held;
 use super::super::batch::Item;
 use super::SqlRow;
+use super::overlays::Overlay;
 use super::writes::STATE;
 use crate::Member;
 
@@ -26,6 +27,13 @@ pub(super) fn schema(member: &Member, table: &str) -> Result<(BTreeMap<Bytes, By
     }
     let marker = member.records.get(&element_row(&SqlKey::Map(STATE).in_table(table), Kind::Map, LAST_DDL))?;
     Ok((descriptors, marker.map(written).transpose()?.flatten().map(|(dot, _)| dot)))
+}
+
+/// The entry that has last committed or ended an overlay of a partition, and whether the overlay remains.
+pub(super) fn overlay_state(member: &Member, table: &str) -> Result<Option<(Dot, bool)>, RowError> {
+    let cell = member.records.get(&element_row(&SqlKey::OVERLAY_STATE.in_table(table), Kind::Map, OVERLAY))?;
+    let Some((dot, record)) = cell.map(written).transpose()?.flatten() else { return Ok(None) };
+    Ok(Some((dot, Overlay::decode(0, record)?.is_some())))
 }
 
 /// The next rows of a map from an id on, and the id up to which they are complete.
@@ -63,6 +71,7 @@ fn written(cell: Bytes) -> Result<Option<(Dot, Bytes)>, RowError> {
 
 /// The record that each change of the schema writes.
 const LAST_DDL: &[u8] = b"d";
+const OVERLAY: &[u8] = b"o";
 const ROWS_MAX: usize = 2048;
 const DEAD_ROWS_MAX: u64 = 8192;
 /// A page has at least one row, however large it is.

@@ -8,8 +8,9 @@ use lc_crdt::Kind;
 
 use super::super::Cursor;
 use super::super::progress::{Advance, Rest, Source};
-use super::writes::{RowWrite, Writes};
-use super::{SqlCommit, SqlEvent, SqlTable};
+use super::overlays::Overlay;
+use super::writes::{PREVIOUS, Writes};
+use super::{SqlCommit, SqlEvent, SqlRow, SqlTable};
 
 /// The tables of a database, by oid.
 pub(super) type SqlTables = BTreeMap<u32, Arc<SqlTable>>;
@@ -20,8 +21,15 @@ pub(super) const WHOLE_SNAPSHOT: Source = Source::Key { hash: 0, rank: 0 };
 pub(super) struct Task {
     pub place: Place,
     pub table: Arc<SqlTable>,
-    /// `None` stands for the table's rows in the place's partition.
-    pub event: Option<SqlEvent>,
+    pub work: Work,
+}
+
+pub(super) enum Work {
+    Event(SqlEvent),
+    /// The table's rows in the place's partition.
+    Scan,
+    /// The rows of the table that a large commit has deleted or set there.
+    Overlay(Arc<Overlay>, Arc<SqlCommit>),
 }
 
 /// An event's position among those of its source. It has no value that an erasure would have to remove.
@@ -58,57 +66,76 @@ impl Place {
         self.part - 1
     }
 
+    pub(super) fn is_of_deletions(self) -> bool {
+        self.stage == DELETED
+    }
+
+    /// The change of a row in this place's stage.
+    pub(super) fn change(self, row: SqlRow, commit: &Arc<SqlCommit>) -> SqlEvent {
+        if self.is_of_deletions() { SqlEvent::Deleted(row, commit.clone()) } else { SqlEvent::Set(row, commit.clone()) }
+    }
+
     pub(super) fn at_row(self, row: u64) -> Place {
         Place { row, ..self }
     }
 }
 
 impl Task {
-    fn new(stage: u8, table: &Arc<SqlTable>, (part, row): (u8, u64), event: Option<SqlEvent>) -> Task {
-        Task { place: Place { stage, oid: table.oid, part, row }, table: table.clone(), event }
+    fn new(stage: u8, table: &Arc<SqlTable>, (part, row): (u8, u64), work: Work) -> Task {
+        Task { place: Place { stage, oid: table.oid, part, row }, table: table.clone(), work }
     }
 }
 
 /// The definitions and rows of all tables.
 pub(super) fn of_snapshot(tables: &SqlTables, partitions: &[u8]) -> Vec<Task> {
-    let definitions = tables.values().map(|table| Task::new(DEFINED, table, BEFORE_ROWS, Some(SqlEvent::Defined)));
+    let definitions =
+        tables.values().map(|table| Task::new(DEFINED, table, BEFORE_ROWS, Work::Event(SqlEvent::Defined)));
     definitions.chain(tables.values().flat_map(|table| scans(table, partitions))).collect()
 }
 
 /// The differences between two schemas, and a snapshot of each table whose rows are new.
 pub(super) fn of_ddl(old: &SqlTables, new: &SqlTables, partitions: &[u8]) -> Vec<Task> {
     let dropped = old.values().filter(|table| !new.contains_key(&table.oid));
-    let mut tasks: Vec<_> = dropped.map(|it| Task::new(DROPPED, it, BEFORE_ROWS, Some(SqlEvent::Dropped))).collect();
+    let mut tasks: Vec<_> =
+        dropped.map(|it| Task::new(DROPPED, it, BEFORE_ROWS, Work::Event(SqlEvent::Dropped))).collect();
     for table in new.values() {
         if old.get(&table.oid) != Some(table) {
-            tasks.push(Task::new(DEFINED, table, BEFORE_ROWS, Some(SqlEvent::Defined)));
+            tasks.push(Task::new(DEFINED, table, BEFORE_ROWS, Work::Event(SqlEvent::Defined)));
         }
         if old.get(&table.oid).is_none_or(|old| !old.has_rows_of(table)) {
-            tasks.push(Task::new(SNAPSHOT, table, BEFORE_ROWS, Some(SqlEvent::SnapshotBegins)));
+            tasks.push(Task::new(SNAPSHOT, table, BEFORE_ROWS, Work::Event(SqlEvent::SnapshotBegins)));
             tasks.extend(scans(table, partitions));
-            tasks.push(Task::new(SNAPSHOT, table, AFTER_ROWS, Some(SqlEvent::SnapshotEnds)));
+            tasks.push(Task::new(SNAPSHOT, table, AFTER_ROWS, Work::Event(SqlEvent::SnapshotEnds)));
         }
     }
     tasks
 }
 
-/// The changed rows for which `table_of` has a table.
+/// The changed rows of the maps for which `table_of` has a table.
 pub(super) fn of_rows<'a>(
     writes: Writes,
     commit: SqlCommit,
-    table_of: impl Fn(&RowWrite) -> Option<&'a Arc<SqlTable>>,
-) -> impl Iterator<Item = Task> {
-    let commit = Arc::new(commit);
-    let deleted = writes.deleted.into_iter().map(|write| (DELETED, write));
-    deleted.chain(writes.set.into_iter().map(|write| (SET, write))).filter_map(move |(stage, write)| {
-        let (table, at) = (table_of(&write)?, (write.partition + 1, write.row.id));
-        let event = if stage == SET { SqlEvent::Set } else { SqlEvent::Deleted };
-        Some(Task::new(stage, table, at, Some(event(write.row, commit.clone()))))
-    })
+    table_of: impl Fn(u64) -> Option<&'a Arc<SqlTable>>,
+) -> Vec<Task> {
+    let (commit, mut tasks) = (Arc::new(commit), Vec::new());
+    for (stage, writes) in [(DELETED, writes.deleted), (SET, writes.set)] {
+        for (table, write) in writes.into_iter().filter_map(|write| Some((table_of(write.map)?, write))) {
+            let place = Place { stage, oid: table.oid, part: write.partition + 1, row: write.row.id };
+            tasks.push(Task { place, table: table.clone(), work: Work::Event(place.change(write.row, &commit)) });
+        }
+    }
+    for overlay in writes.overlays.into_iter().map(Arc::new) {
+        let stages = if overlay.maps.contains(&PREVIOUS) { &[DELETED, SET][..] } else { &[SET] };
+        for table in overlay.maps.iter().filter_map(|map| table_of(*map)) {
+            let (at, work) = ((overlay.partition + 1, u64::MAX), || Work::Overlay(overlay.clone(), commit.clone()));
+            tasks.extend(stages.iter().map(|stage| Task::new(*stage, table, at, work())));
+        }
+    }
+    tasks
 }
 
 fn scans(table: &Arc<SqlTable>, partitions: &[u8]) -> impl Iterator<Item = Task> {
-    partitions.iter().map(|partition| Task::new(SNAPSHOT, table, (partition + 1, u64::MAX), None))
+    partitions.iter().map(|partition| Task::new(SNAPSHOT, table, (partition + 1, u64::MAX), Work::Scan))
 }
 
 const BEFORE_ROWS: (u8, u64) = (0, 0);

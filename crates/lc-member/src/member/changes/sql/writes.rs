@@ -8,6 +8,7 @@ use lc_crdt::{Entry, Op};
 use lc_policy::{SqlKey, sql_partition};
 
 use super::SqlRow;
+use super::overlays::Overlay;
 
 /// Descriptors by their keys; `None` for one that does not exist.
 pub(super) type DescriptorChanges = BTreeMap<Bytes, Option<Bytes>>;
@@ -25,6 +26,8 @@ pub(super) struct Writes {
     pub deleted: Vec<RowWrite>,
     /// Includes index entries that look like rows. Only the schema tells them apart.
     pub set: Vec<RowWrite>,
+    /// The partitions whose changed rows are in earlier entries.
+    pub overlays: Vec<Overlay>,
 }
 
 pub(super) struct RowWrite {
@@ -34,12 +37,13 @@ pub(super) struct RowWrite {
 }
 
 impl Writes {
-    /// Decodes an entry, which keeps only the ops that have no key. Copying or deleting a moved database changes no row.
+    /// Decodes an entry, which keeps only the ops that have no key. Copying or deleting a moved database changes no row,
+    /// and neither does a fold.
     pub(super) fn decode(payload: Bytes, database: &str) -> Result<(Entry, Writes), Malformed> {
-        let mut is_unpublished = false;
+        let mut is_hidden = false;
         let mut entry = Entry::decode_where(payload, |key| {
-            is_unpublished |= matches!(SqlKey::parse(key), Some((_, SqlKey::Unpublished)));
-            !is_unpublished && map_of(key, database).is_some()
+            is_hidden |= matches!(SqlKey::parse(key), Some((_, SqlKey::Unpublished | SqlKey::OVERLAY)));
+            !is_hidden && map_of(key, database).is_some()
         })?;
         if entry.is_slot_move() {
             entry.ops.clear();
@@ -50,6 +54,12 @@ impl Writes {
                 entry.ops.push(op);
                 continue;
             };
+            if let Op::Put { value, .. } = &op
+                && SqlKey::Map(map) == SqlKey::OVERLAY_STATE
+            {
+                let Some(overlay) = Overlay::decode(partition, value.clone())? else { continue };
+                writes.overlays.push(overlay);
+            }
             if !matches!(map, STATE | PREPARED) && writes.partition.is_none() {
                 writes.partition = Some(table.to_owned());
             }
@@ -75,15 +85,8 @@ impl Writes {
     }
 
     fn unpack(&mut self, partition: u8, packed: Bytes) -> Result<(), Malformed> {
-        fn number(reader: &mut Reader, bytes: usize) -> Result<u64, Malformed> {
-            Ok(reader.take(bytes, WHAT)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
-        }
-        fn sized(reader: &mut Reader, length_bytes: usize) -> Result<Bytes, Malformed> {
-            number(reader, length_bytes).and_then(|length| reader.take(length as usize, WHAT))
-        }
-        const WHAT: &str = "previous values";
         let reader = &mut Reader::new(packed);
-        reader.version(1, WHAT)?;
+        reader.version(1, "previous values")?;
         while reader.remaining() > 0 {
             let (map, key, value) = (number(reader, 8)?, sized(reader, 1)?, sized(reader, 4)?);
             match self.previous_descriptors.get_mut(&key) {
@@ -101,6 +104,16 @@ impl RowWrite {
     }
 }
 
+/// A big-endian number of this many bytes.
+pub(super) fn number(reader: &mut Reader, bytes: usize) -> Result<u64, Malformed> {
+    Ok(reader.take(bytes, WHAT)?.iter().fold(0, |number, byte| number << 8 | u64::from(*byte)))
+}
+
+/// Bytes after their length.
+pub(super) fn sized(reader: &mut Reader, length_bytes: usize) -> Result<Bytes, Malformed> {
+    number(reader, length_bytes).and_then(|length| reader.take(length as usize, WHAT))
+}
+
 /// The table, partition and id of a map of this database.
 fn map_of<'a>(key: &'a [u8], database: &str) -> Option<(&'a str, u8, u64)> {
     let (table, SqlKey::Map(map)) = SqlKey::parse(key)? else { return None };
@@ -111,4 +124,5 @@ fn map_of<'a>(key: &'a [u8], database: &str) -> Option<(&'a str, u8, u64)> {
 const SCHEMA: u64 = 0;
 pub(super) const STATE: u64 = 1;
 const PREPARED: u64 = 2;
-const PREVIOUS: u64 = 3;
+pub(super) const PREVIOUS: u64 = 3;
+const WHAT: &str = "record of a SQL database";

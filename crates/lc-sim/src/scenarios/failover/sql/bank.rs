@@ -27,6 +27,7 @@ impl Client {
             self.connect_to_primary(Partition::MAIN);
             let outcome = match self.fiber.below(20) {
                 0..2 if is_operator => self.transfer(Client::move_away_and_back),
+                8 => self.query("UPDATE cards SET id = -id").map(drop),
                 0..9 => self.transfer(|client| client.think(10)),
                 9..12 => self.replace_card(),
                 12..14 => self.take_ticket(),

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use lc_sql_storage::NodeStorage;
 use lc_sql_txn::{
-    At, Change, Direction, Fault, Format, Isolation, KeyRange, Page, Partition, Partitions, Place, Storage, StorageId,
-    Term, Version, Wanted, Write,
+    At, Change, Direction, Fault, Format, Isolation, KeyRange, OverlayBlock, Page, Partition, Partitions, Place,
+    Storage, StorageId, Term, Version, Wanted, Write,
 };
 
 use super::Workload;
@@ -34,11 +34,17 @@ pub enum SqlBug {
     SerializableWeakened,
     /// The validation of a read with a predicate overlooks new rows.
     PhantomsIgnored,
+    /// A fold is written again after later commits.
+    FoldOverwritesLaterWrite,
+    /// A snapshot that is older than an overlay reads the latest rows.
+    SnapshotSeesFoldedRow,
+    /// Snapshots overlook the blocks of indexes.
+    IndexMissesOverlay,
 }
 
 impl SqlBug {
     /// All of them.
-    pub const ALL: [SqlBug; 11] = [
+    pub const ALL: [SqlBug; 14] = [
         SqlBug::SnapshotMissesDeletedRow,
         SqlBug::UnlockBeforeApply,
         SqlBug::TransactionSurvivesMove,
@@ -50,12 +56,20 @@ impl SqlBug {
         SqlBug::RepeatableReadWeakened,
         SqlBug::SerializableWeakened,
         SqlBug::PhantomsIgnored,
+        SqlBug::FoldOverwritesLaterWrite,
+        SqlBug::SnapshotSeesFoldedRow,
+        SqlBug::IndexMissesOverlay,
     ];
+
+    pub(super) fn needs_overlays(self) -> bool {
+        matches!(self, Self::FoldOverwritesLaterWrite | Self::SnapshotSeesFoldedRow | Self::IndexMissesOverlay)
+    }
 
     /// The workload that finds it.
     pub(super) fn workload(self) -> Workload {
         match self {
             Self::SnapshotMissesDeletedRow | Self::UnlockBeforeApply | Self::TransactionSurvivesMove => Workload::Bank,
+            _ if self.needs_overlays() => Workload::Bank,
             Self::RepeatableReadWeakened => Workload::Lists(Isolation::RepeatableRead),
             Self::SerializableWeakened | Self::PhantomsIgnored => Workload::Lists(Isolation::Serializable),
             _ => Workload::Lists(Isolation::ReadCommitted),
@@ -80,6 +94,17 @@ pub(super) struct Mistaken {
 impl Mistaken {
     pub(super) fn new(storage: NodeStorage, bug: SqlBug) -> Mistaken {
         Mistaken { storage, bug, delayed: Vec::new() }
+    }
+
+    fn version_for(&mut self, at: At, id: StorageId) -> Result<At, Fault> {
+        Ok(match (self.bug, at) {
+            (SqlBug::SnapshotSeesFoldedRow, At::Version(number))
+                if id > StorageId::OVERLAY_STATE && Some(number) < self.storage.overlay_changed(Partition::MAIN)? =>
+            {
+                At::Committed
+            }
+            _ => at,
+        })
     }
 }
 
@@ -107,7 +132,17 @@ impl Storage for Mistaken {
         direction: Direction,
         page: &mut Page,
     ) -> Result<(), Fault> {
+        let at = self.version_for(at, id)?;
         self.storage.scan(at, id, range, direction, page)?;
+        if self.bug == SqlBug::IndexMissesOverlay && id == StorageId::OVERLAY && matches!(at, At::Version(_)) {
+            // An index entry's value is a row id, and its key is none.
+            let is_of_index = |(name, value)| {
+                OverlayBlock::decode(Partition::MAIN, name, value).is_ok_and(|it| it.changes[0].key.len() != 8)
+            };
+            if page.rows().any(is_of_index) {
+                page.reset(1);
+            }
+        }
         if self.bug == SqlBug::SnapshotMissesDeletedRow && id != StorageId::SCHEMA {
             let complete = std::mem::take(page);
             page.reset(complete.rows_max());
@@ -130,6 +165,13 @@ impl Storage for Mistaken {
             ) if first.storage != StorageId::SCHEMA => {
                 self.delayed.extend(changes.iter().map(|it| (it.storage, it.key.to_vec(), it.value.map(Vec::from))));
                 Ok(())
+            }
+            (SqlBug::FoldOverwritesLaterWrite, Write::Note(changes @ [first, ..]))
+                if first.storage == StorageId::OVERLAY =>
+            {
+                let folded = changes.iter().filter(|it| it.storage != StorageId::OVERLAY);
+                self.delayed.extend(folded.map(|it| (it.storage, it.key.to_vec(), it.value.map(Vec::from))));
+                self.storage.write(term, write)
             }
             (SqlBug::TransactionSurvivesMove, _) => {
                 self.storage.term(term.0).and_then(|term| self.storage.write(term, write))
@@ -174,7 +216,12 @@ impl Storage for Mistaken {
         self.storage.oldest_version()
     }
 
+    fn overlay_changed(&mut self, partition: Partition) -> Result<Option<u64>, Fault> {
+        self.storage.overlay_changed(partition)
+    }
+
     fn get(&mut self, at: At, id: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        let at = self.version_for(at, id)?;
         self.storage.get(at, id, key)
     }
 

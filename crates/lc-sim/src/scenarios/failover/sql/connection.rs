@@ -6,7 +6,7 @@ use std::time::Duration;
 use lc_db::{Caller, Error, Reply};
 use lc_sql::{Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Host, Login, RegionInfo, Session, UserInfo};
 use lc_sql_storage::{Driver, NodeStorage, Release, Work};
-use lc_sql_txn::Storage;
+use lc_sql_txn::{MemoryFiles, Spill, Storage};
 
 use super::bug::Mistaken;
 use super::links::Links;
@@ -22,7 +22,14 @@ pub(super) type Process = (usize, u64);
 
 /// Starts a session, which has a region if it is a client's.
 pub(super) fn open(fiber: &Arc<Fiber>, process: Process, pid: u32, region: Option<String>) -> Session {
-    let start = || (Arc::new(Engine::new(64 << 20)), Arc::new(Database::new(DATABASE, 0)));
+    let spill =
+        fiber.world().sql().transaction_bytes.map(|memory_bytes| Spill { files: Arc::new(MemoryFiles), memory_bytes });
+    let start = || {
+        (
+            Arc::new(spill.into_iter().fold(Engine::new(64 << 20), Engine::with_spill)),
+            Arc::new(Database::new(DATABASE, 0)),
+        )
+    };
     let (engine, database) = fiber.world().sql().processes.entry(process).or_insert_with(start).clone();
     let connection = || Box::new(Connection::new(fiber, process));
     let (mut storage, bug) = (NodeStorage::new(connection(), DATABASE), fiber.world().sql().bug);

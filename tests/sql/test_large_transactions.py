@@ -7,7 +7,7 @@ import psycopg
 import pytest
 from harness import wait_until
 from restoring import moment
-from sessions import AP, EU, NEARBY, US, at, failure, value
+from sessions import AP, EU, NEARBY, US, at, failure, serve_sql, value
 from test_changes import Feed, brief, copy_of, rows_of, without_cursors
 from test_restore import archiving, as_of, connect
 from test_spilling import small_node
@@ -149,3 +149,15 @@ def test_an_old_snapshot_outlasts_more_writes_than_the_memory_holds(database):
     assert state(reader) == (ROWS, 0, 0, ROWS) and state(client) == (ROWS, 20, 20, ROWS)
     writer.execute("UPDATE u SET n = 5 WHERE id = 2")
     assert failure(writer, "UPDATE u SET n = 5 WHERE id = 1") == "40001"
+
+
+@pytest.mark.parametrize("statement", [pytest.param("DELETE FROM t", marks=pytest.mark.short), "TRUNCATE t", "DROP TABLE t"])
+def test_the_disk_space_of_removed_rows_returns(nodes, statement):
+    server = serve_sql(node := nodes.init(US))
+    node.start()
+    incompressible = "(SELECT string_agg(gen_random_uuid()::text, '') FROM generate_series(1, 100) WHERE g > 0)"
+    server.connect().execute(f"CREATE TABLE t AS SELECT {incompressible} FROM generate_series(1, 6000) g")
+    node.stop()
+    assert node.start().get("/status")["store_bytes"] > 15e6
+    server.connect().execute(statement)
+    wait_until(lambda: node.get("/status")["store_bytes"] < 1e6, "the store shrinks", timeout_s=60)

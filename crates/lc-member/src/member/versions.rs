@@ -44,6 +44,11 @@ impl Histories {
         self.partitions.is_empty()
     }
 
+    /// Whether a long read holds a snapshot of the store.
+    pub(crate) fn has_frozen(&self) -> bool {
+        self.partitions.values().any(|history| history.frozen_count() > 0)
+    }
+
     pub(crate) fn set_tables(&mut self, region: &str, tables: &Tables) {
         let mut before = std::mem::take(&mut self.partitions);
         // The second copy of a moving database has no readers.

@@ -1,4 +1,4 @@
-//! Frees the space of removed records at once while the disk is nearly full: a flush writes the removals to the record store, and a compaction there
+//! Frees the space of removed records at once while the disk is nearly full, or after SQL has removed many rows: a flush writes the removals to the record store, and a compaction there
 //! rewrites the rows without the removed ones. Otherwise both wait until enough has changed, and clients that may only remove never change
 //! enough.
 
@@ -24,6 +24,28 @@ pub(crate) struct Reclaiming {
     is_due: bool,
     /// Time of the next attempt without a flush: even if nothing can be flushed any more, there may be space for a compaction by then.
     again_at: Duration,
+    removals: Removals,
+}
+
+/// Tells when SQL has removed a good part of the store, and has stopped.
+#[derive(Default)]
+struct Removals {
+    /// [`lc_member::DiskSpace::removed_bytes`] at the last compaction, and now.
+    reclaimed: u64,
+    seen: u64,
+    /// When it last grew by much.
+    grown: (u64, Duration),
+}
+
+impl Removals {
+    fn is_due(&mut self, now: Duration, removed_bytes: u64, store_bytes: impl FnOnce() -> u64) -> bool {
+        self.seen = removed_bytes;
+        if removed_bytes.wrapping_sub(self.grown.0) > REMOVED_BYTES_MIN {
+            self.grown = (removed_bytes, now);
+        }
+        let pending = removed_bytes.wrapping_sub(self.reclaimed);
+        pending > REMOVED_BYTES_MIN && now >= self.grown.1 + QUIET_FOR && pending > store_bytes() / 2
+    }
 }
 
 impl Reclaiming {
@@ -40,13 +62,14 @@ impl Reclaiming {
             short_until: Duration::ZERO,
             is_due: true,
             again_at: Duration::ZERO,
+            removals: Removals::default(),
         }
     }
 
     /// Whether changed rows are to be flushed although they are few.
     pub(crate) fn wants_flush(&mut self, node: &Node) -> bool {
         let now = node.now();
-        let is_short = self.is_short(node);
+        let is_short = self.is_short(node) || self.has_many_removals(node);
         let is_tight = || {
             let member = node.member.read();
             (is_short || member.space().is_tight()) && member.dirty_bytes() > 0
@@ -69,6 +92,11 @@ impl Reclaiming {
         node.now() < self.short_until
     }
 
+    fn has_many_removals(&mut self, node: &Node) -> bool {
+        let removed_bytes = node.member.read().space().removed_bytes;
+        self.removals.is_due(node.now(), removed_bytes, || node.store.approximate_bytes())
+    }
+
     /// Records that rows were flushed.
     pub(crate) fn flushed(&mut self) {
         self.is_due = true;
@@ -78,9 +106,15 @@ impl Reclaiming {
     pub(crate) fn look(&mut self, node: &Node) {
         let now = node.now();
         let is_due = self.is_due || now >= self.again_at;
-        if !is_due || self.busy.load(Ordering::Acquire) || !self.is_short(node) {
+        if !is_due || self.busy.load(Ordering::Acquire) {
             return;
         }
+        // The store has the removals only after a flush.
+        let has_flushed = now < self.flush_at || node.member.read().dirty_bytes() == 0;
+        if !(self.is_short(node) || has_flushed && self.has_many_removals(node)) {
+            return;
+        }
+        self.removals.reclaimed = self.removals.seen;
         self.again_at = now + AGAIN_EVERY;
         let free = node.member.read().space().free_bytes.unwrap_or(0);
         // Other writers need some space meanwhile.
@@ -99,7 +133,7 @@ fn work(store: &dyn Store, orders: &Receiver<u64>, busy: &AtomicBool) {
             Ok(Some(bytes)) => tracing::info!(bytes, "reclaimed the disk space of deleted records"),
             Ok(None) => tracing::warn!(
                 room_bytes,
-                "the disk is nearly full, and compaction needs more space than is free; free up disk space"
+                "the space of deleted records stays in use, because compaction needs more space than is free; free up disk space"
             ),
             Err(error) => tracing::warn!(%error, "cannot reclaim the disk space of deleted records; will retry"),
         }
@@ -113,6 +147,10 @@ fn work(store: &dyn Store, orders: &Receiver<u64>, busy: &AtomicBool) {
 const FLUSH_EVERY: Duration = Duration::from_secs(5);
 const AGAIN_EVERY: Duration = Duration::from_secs(10);
 const SHORT_FOR: Duration = Duration::from_secs(30);
+/// Less is not worth a compaction, however small the store is.
+const REMOVED_BYTES_MIN: u64 = 8 << 20;
+/// A compaction would compete with the statement that is still removing rows.
+const QUIET_FOR: Duration = Duration::from_secs(5);
 const KEPT_BYTES: u64 = 4 << 20;
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(60);

@@ -21,6 +21,8 @@ pub struct DiskSpace {
     pub flush_waits: Option<String>,
     /// The operation that the disk has not completed for several seconds, if any.
     pub stalled: Option<&'static str>,
+    /// Grows by about the size of the deleted SQL rows, once no long read keeps them in the store.
+    pub removed_bytes: u64,
     low: bool,
     tight: bool,
     /// Whether the waiting write or flush lacks a system resource other than disk space.
@@ -136,6 +138,9 @@ impl Member {
         let waiting = if self.upkeep.space.flush_waits.is_some() { table.flushing_bytes() } else { 0 };
         let dirty_bytes = (table.dirty_bytes() + waiting) as u64;
         self.upkeep.space.look(now, free, self.settings.disk.reserve_bytes, dirty_bytes);
+        if !self.records.histories.has_frozen() {
+            self.upkeep.space.removed_bytes = self.records.removed_map_bytes;
+        }
     }
 
     /// Refuses a write before it is tried.

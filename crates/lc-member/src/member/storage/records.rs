@@ -109,6 +109,8 @@ pub(crate) struct Records {
     pub watches: Watches,
     /// The versions of SQL databases.
     pub histories: Histories,
+    /// About how much has been removed from SQL maps since the start.
+    pub removed_map_bytes: u64,
     tracking: Option<tracking::Tracking>,
     /// Set while this node exports moving slots.
     pub moving: Option<Box<ChangedKeys>>,
@@ -244,6 +246,7 @@ impl Records {
             ends: Ends::default(),
             watches: Watches::default(),
             histories: Histories::of(region, &tables),
+            removed_map_bytes: 0,
             tracking: None,
             moving: None,
             slot_index: None,
@@ -614,8 +617,8 @@ impl Records {
                 }
             }
         }
-        if !self.histories.is_empty() && kind == RowKind::Element && !self.undoable {
-            self.histories.element_changed(row, old);
+        if !self.histories.is_empty() && kind == RowKind::Element {
+            self.map_element_changed(row, old, new.is_none());
         }
         if kind == RowKind::Head {
             self.count_key(row, old, new);

@@ -128,6 +128,9 @@ impl BulkRows for Records {
     }
 
     fn remove_ranges(&mut self, mut ranges: Vec<RowRange>) {
+        if !self.histories.is_empty() && !self.is_remote {
+            ranges.iter().for_each(|range| self.count_removed_map(&range.start..&range.end));
+        }
         // A background pass has summed only the rows before its position, so no range may span such a position.
         let positions = self.scrub_pass.iter().map(|pass| pass.place()).chain(self.shares.walk_from());
         for position in positions.map(<[u8]>::to_vec) {

@@ -10,7 +10,7 @@ from restoring import moment
 from sessions import AP, EU, NEARBY, US, at, failure, serve_sql, value
 from test_changes import Feed, brief, copy_of, rows_of, without_cursors
 from test_restore import archiving, as_of, connect
-from test_spilling import small_node
+from test_spilling import small_node, spilled_bytes
 
 ROWS = 3000
 TABLE = f"""
@@ -57,6 +57,31 @@ def test_other_rows_stay_writable_and_the_changed_ones_are_locked(database):
         large.execute("COMMIT")
         waiting.result()
     assert value(other, "SELECT sum(n) FROM t") == 60000 + 15
+
+
+def test_a_timeout_a_crash_or_a_lack_of_space_leaves_all_or_nothing(nodes):
+    server = serve_sql(node := nodes.init(US), "temporary_bytes_max = 25000000")
+    node.start()
+    (client := server.connect()).execute(TABLE)
+    assert failure(client, f"INSERT INTO t SELECT id + g * {ROWS}, 0, body FROM t, generate_series(1, 2) g") == "53400"
+    began = time.monotonic()
+    client.execute("UPDATE t SET n = 1")
+    lasts, n = time.monotonic() - began, 1
+    for step in range(1, 9):
+        with ThreadPoolExecutor() as pool:
+            updating = pool.submit(client.execute, "UPDATE t SET n = n + 1")
+            time.sleep(lasts * step / 8)
+            if step % 2:
+                client.cancel()
+                possible = (n,) if updating.exception() else (n + 1,)
+            else:
+                node.stop(is_crash=True)
+                possible = (n, n + 1) if updating.exception() else (n + 1,)
+                node.start()
+        count, n, high, indexed = state(client := server.connect())
+        assert (count, high, indexed) == (ROWS, n, ROWS) and n in possible and spilled_bytes(node) == 0
+    client.execute("DROP TABLE t")
+    wait_until(lambda: node.get("/status")["store_bytes"] < 200_000, "no block of an overlay is left", timeout_s=60)
 
 
 def test_the_checks_of_foreign_keys_spill(nodes):

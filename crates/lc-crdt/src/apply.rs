@@ -72,11 +72,11 @@ pub fn apply_to_map(rows: &mut dyn Rows, stamp: &Stamp<'_>, key: &[u8], ops: &[O
     rows.touched(Some(key));
     let stored = StoredHead::read(rows, key)?;
     let mut counted = stored.head.clone();
-    let are_new = ops.len() >= LOAD_OPS_MIN && are_all_new(rows, key, ops)?;
+    let mut scanned = if ops.len() >= LOAD_OPS_MIN { scan_targets(rows, key, ops)? } else { Vec::new() }.into_iter();
     for op in ops {
         let (at, resets) = target_of(op);
         let row = element_row(key, Kind::Map, &at.field);
-        let old = if are_new { None } else { rows.get(&row)? };
+        let old = scanned.next().map_or_else(|| rows.get(&row), Ok)?;
         let (before, after) = change_cell(rows, at, row, old, |cell| match op {
             Op::Put { value, .. } => cell.put(stamp, value.clone(), None, resets),
             _ => cell.remove(stamp, resets),
@@ -97,19 +97,32 @@ fn target_of(op: &Op) -> (&Address, &[Reset]) {
     (at, resets)
 }
 
-/// Whether ops name ascending elements in a range without any, as those of a bulk load do.
-fn are_all_new(rows: &dyn Rows, key: &[u8], ops: &[Op]) -> Result<bool, RowError> {
-    if !ops.is_sorted_by(|one, next| target_of(one).0.field < target_of(next).0.field) {
-        return Ok(false);
+/// The present cells of the first ops, for as long as these name ascending elements with few others between them.
+/// Loads and large updates do.
+fn scan_targets(rows: &dyn Rows, key: &[u8], ops: &[Op]) -> Result<Vec<Option<Bytes>>, RowError> {
+    let name = |at: usize| &target_of(&ops[at]).0.field[..];
+    if !(1..ops.len()).all(|at| name(at - 1) < name(at)) {
+        return Ok(Vec::new());
     }
-    let [from, mut to] = [0, ops.len() - 1].map(|at| element_row(key, Kind::Map, &target_of(&ops[at]).0.field));
+    let [from, mut to] = [0, ops.len() - 1].map(|at| element_row(key, Kind::Map, name(at)));
     to.push(0);
-    let mut is_empty = true;
-    let stopped_at = rows.scan_within(&from..&to, false, &mut (LOAD_OPS_MIN as u64), &mut |_, _| {
-        is_empty = false;
-        false
+    let (prefix, mut cells, mut others) = (from.len() - name(0).len(), Vec::with_capacity(ops.len()), 0);
+    let is_dense = |cells: &Vec<_>, others| others <= cells.len() + 2;
+    let stopped_at = rows.scan_within(&from..&to, false, &mut (ops.len() as u64), &mut |row, cell| {
+        while name(cells.len()) < &row[prefix..] {
+            cells.push(None);
+        }
+        if name(cells.len()) == &row[prefix..] {
+            cells.push(Some(cell.clone()))
+        } else {
+            others += 1
+        }
+        is_dense(&cells, others)
     })?;
-    Ok(is_empty && stopped_at.is_none())
+    if stopped_at.is_none() && is_dense(&cells, others) {
+        cells.resize(ops.len(), None);
+    }
+    Ok(cells)
 }
 
 /// From this many ops on, one scan costs less than a lookup for each.

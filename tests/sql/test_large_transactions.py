@@ -63,7 +63,7 @@ def test_a_timeout_a_crash_or_a_lack_of_space_leaves_all_or_nothing(nodes):
     server = serve_sql(node := nodes.init(US), "temporary_bytes_max = 25000000")
     node.start()
     (client := server.connect()).execute(TABLE)
-    assert failure(client, f"INSERT INTO t SELECT id + g * {ROWS}, 0, body FROM t, generate_series(1, 2) g") == "53400"
+    assert failure(client, f"INSERT INTO t SELECT id + g * {ROWS}, 0, body FROM t, generate_series(1, 3) g") == "53400"
     began = time.monotonic()
     client.execute("UPDATE t SET n = 1")
     lasts, n = time.monotonic() - began, 1
@@ -82,6 +82,15 @@ def test_a_timeout_a_crash_or_a_lack_of_space_leaves_all_or_nothing(nodes):
         assert (count, high, indexed) == (ROWS, n, ROWS) and n in possible and spilled_bytes(node) == 0
     client.execute("DROP TABLE t")
     wait_until(lambda: node.get("/status")["store_bytes"] < 200_000, "no block of an overlay is left", timeout_s=60)
+
+
+def test_a_load_of_children_locks_only_their_parents(database):
+    loader, client = database.connect(), database.connect()
+    client.execute("CREATE TABLE p (id int PRIMARY KEY, n int); CREATE TABLE c (id int REFERENCES p); INSERT INTO p SELECT generate_series(0, 60000)")
+    client.execute("INSERT INTO c VALUES (1)")  # A load into an empty table locks that table.
+    loader.execute("BEGIN; INSERT INTO c SELECT generate_series(1, 60000)")
+    client.execute("SET lock_timeout = '1s'; INSERT INTO p VALUES (-1); UPDATE p SET n = 1 WHERE id = 7; DELETE FROM p WHERE id = 0")
+    assert failure(client, "DELETE FROM p WHERE id = 59999") == "55P03"
 
 
 def test_the_checks_of_foreign_keys_spill(nodes):

@@ -128,6 +128,20 @@ def test_a_build_waits_for_old_writers_only_and_can_be_cancelled_and_continued(d
 
 
 @pytest.mark.short
+def test_a_repeated_rebuild_removes_the_copy_of_the_interrupted_one(database):
+    old, client = database.connect(), database.connect()
+    old.execute("CREATE TABLE t (id int PRIMARY KEY, n int); CREATE INDEX by_n ON t (n)")
+    old.execute("BEGIN; INSERT INTO t VALUES (1, 77)")
+    client.execute("SET statement_timeout = '2s'")
+    assert failure(client, "REINDEX INDEX CONCURRENTLY by_n") == "57014"
+    assert client.execute(STATES).fetchall() == [("by_n", True), ("by_n_ccnew", False)]
+    old.execute("COMMIT")
+    client.execute("RESET statement_timeout")
+    client.execute("REINDEX INDEX CONCURRENTLY by_n")
+    assert client.execute(STATES).fetchall() == [("by_n", True)] and value(client, "SELECT id FROM t WHERE n = 77") == 1
+
+
+@pytest.mark.short
 def test_duplicates_leave_an_invalid_index_as_in_postgresql(compare):
     def play(database):
         (client := database.connect()).execute("CREATE TABLE t (id int PRIMARY KEY, code int); INSERT INTO t VALUES (1, 1), (2, 1)")

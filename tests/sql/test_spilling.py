@@ -21,6 +21,11 @@ UNORDERED = {
     "skewed join": "SELECT count(*), max(b.word) FROM generate_series(1, 3) a LEFT JOIN t b ON b.small = a",
     "exists": "SELECT id FROM t a WHERE NOT EXISTS (SELECT FROM t b WHERE b.word = a.word AND b.id > a.id)",
     "groups": "SELECT word, count(*), sum(price) FILTER (WHERE small > 2), count(DISTINCT small), array_agg(id ORDER BY k, id) FROM t GROUP BY word",
+    "growing groups": """SELECT id % 200, md5(string_agg(repeat(word, 3), ',')), md5(json_agg(word)::text)
+        FROM (SELECT * FROM t ORDER BY id % 200, k, id) s GROUP BY 1""",
+    "interleaved groups": "SELECT id % 200, length(string_agg(repeat(word, 3), ',')), cardinality(array_agg(DISTINCT word)) FROM t GROUP BY 1",
+    "not in": """SELECT id, word || small NOT IN (SELECT word || 3 FROM t), word || k IN (SELECT word || nullif(id, 9) FROM t),
+        small IN (SELECT id FROM t WHERE id < 0) FROM t WHERE word || id NOT IN (SELECT word || id FROM t WHERE small > 1)""",
     "grouping sets": "SELECT k, small, max(word), grouping(k) FROM t GROUP BY CUBE (k, small)",
     "one group": "SELECT count(DISTINCT word), md5(string_agg(DISTINCT k::text COLLATE \"C\", '' ORDER BY k::text COLLATE \"C\")), sum(id ORDER BY word) FROM t",
     "distinct": "SELECT DISTINCT word, small FROM t",
@@ -79,7 +84,8 @@ def test_the_files_are_limited_encrypted_and_gone_after_a_crash(nodes, tmp_path,
         node.config.write_text(f'{node.config.read_text()}\n[encryption]\nprovider = "file"\nkey_file = "{key}"\n')
     node.start()
     rows = "SELECT repeat('Ada-5c1e', 100) || g FROM generate_series(1, {}) g ORDER BY 1"
-    assert failure(client := server.connect(), rows.format(20000)) == "53400"
+    client = server.connect()
+    assert failure(client, rows.format(20000)) == "53400"
     client.execute(f"DECLARE c CURSOR WITH HOLD FOR {rows.format(3000)}")
     assert {b"Ada-5c1e" in file.read_bytes() for file in open_files(node)} == {not is_encrypted}
     assert value(client, "FETCH c").endswith("e1")

@@ -81,7 +81,7 @@ impl TemporaryFile for File {
                 "the temporary files of this node would exceed {} MiB",
                 bytes_max >> 20
             )
-            .with_hint("Sort, group or join fewer rows at once, or raise sql.temporary_bytes_max."));
+            .with_hint("Change, sort, group or join fewer rows at once, or raise sql.temporary_bytes_max."));
         }
         let is_due = before / CHECK_BYTES != (before + size) / CHECK_BYTES;
         if is_due && disk.free_space().map_err(failed)? < free_bytes_min + size {

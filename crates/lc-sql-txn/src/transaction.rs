@@ -175,6 +175,11 @@ impl Transaction {
         _ = self.spill.set(spill);
     }
 
+    /// Whether the changes and locks that exceed the memory go to disk.
+    pub fn can_spill(&self) -> Result<bool> {
+        self.usable_spill().map(|spill| spill.is_some())
+    }
+
     fn usable_spill(&self) -> Result<Option<&Spill>> {
         Ok(if self.spill.get().is_some() && self.has_all_lock_modes()? { self.spill.get() } else { None })
     }

@@ -22,7 +22,7 @@ impl Transaction {
         let Some(spill) = self.spill.get().filter(|spill| !staged.is_empty() || bytes > spill.memory_bytes) else {
             return Ok(Partitions::NONE);
         };
-        if self.usable_spill()?.is_none() {
+        if !self.can_spill()? {
             return Ok(Partitions::NONE);
         }
         for partition in staged.iter().chain((buffer.partitions() - staged).iter()) {

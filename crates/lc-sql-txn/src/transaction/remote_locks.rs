@@ -139,7 +139,7 @@ impl Transaction {
             return self.through_failover(|| self.request_locks(&locks, wait));
         }
         let bytes = self.collect_lock((partition, lock))?;
-        if self.spill.get().is_some_and(|spill| bytes > spill.memory_bytes) && self.usable_spill()?.is_some() {
+        if self.spill.get().is_some_and(|spill| bytes > spill.memory_bytes) && self.can_spill()? {
             // An outdated statement goes on, so that it has all its locks when it runs again.
             let is_outdated = self.acquire_deferred()?;
             let earlier_locks = self.locks.borrow().next;

@@ -145,7 +145,7 @@ impl Transaction {
 
     /// Whether the commit can take this many more bytes. Fills new maps if that is necessary.
     pub fn make_space(&self, bytes: usize) -> Result<bool> {
-        Ok(self.has_space(bytes) || self.usable_spill()?.is_some() || self.fill().map(|()| self.has_space(bytes))?)
+        Ok(self.has_space(bytes) || self.can_spill()? || self.fill().map(|()| self.has_space(bytes))?)
     }
 
     /// What the buffered writes to a table or index add to the commit.

@@ -38,18 +38,23 @@ fn is_possible(cx: &Context, table: &Table) -> Result<bool> {
     Ok(cx.txn.format()? >= Format::Level15 && !is_temporary(&cx.schema, table.namespace))
 }
 
-/// Whether the repair of an index is worth several transactions. If so, it returns the copies that earlier ones have left.
-pub(crate) fn plan_repair(cx: &mut Context, oid: Oid) -> Result<Option<Vec<Oid>>> {
+/// Whether the repair of an index is worth several transactions.
+pub(crate) fn should_repair_online(cx: &mut Context, oid: Oid) -> Result<bool> {
     lookup::refresh(cx)?;
-    let Ok((table, at)) = find(cx, oid) else { return Ok(None) };
-    let (index, all_rules) = (&table.indexes[at], rules(cx, &table)?);
+    let Ok((table, at)) = find(cx, oid) else { return Ok(false) };
+    let is_unusable = table.indexes[at].is_ready() && !rules(cx, &table)?.indexes[at].is_usable;
     // Children that check an invalid index by scanning lock no key, so they must be kept out.
     let is_referenced = cx.schema.references_to(table.oid).any(|(_, _, key)| key.parent_index == oid);
     let is_large = row_count(cx.txn, table.storage, table.partitions)? >= ONLINE_REPAIR_ROWS;
-    let is_online = is_possible(cx, &table)? && is_large && !is_referenced && !all_rules.indexes[at].is_usable;
-    let copies =
-        table.indexes.iter().filter(|it| !it.is_ready() && it.name.contains(COPY_SUFFIX) && it.keys == index.keys);
-    Ok((is_online && index.is_ready()).then(|| copies.map(|copy| copy.oid).collect()))
+    Ok(is_possible(cx, &table)? && is_large && !is_referenced && is_unusable)
+}
+
+/// The copies that interrupted rebuilds of an index have left.
+pub(crate) fn unfinished_copies(cx: &mut Context, oid: Oid) -> Result<Vec<Oid>> {
+    let (table, at) = open(cx, oid, MODE)?;
+    let index = &table.indexes[at];
+    let is_copy = |it: &&Index| !it.is_ready() && it.name.contains(COPY_SUFFIX) && it.keys == index.keys;
+    Ok(table.indexes.iter().filter(is_copy).filter(|_| index.is_ready()).map(|copy| copy.oid).collect())
 }
 
 /// Adds the index. An unfinished one with the same definition is continued instead, so that a request that is repeated

@@ -1,6 +1,7 @@
 //! Aggregation by hashing. Groups are returned in the order in which they first appear.
 //!
 //! Once the groups fill their share of the memory, the rows of further groups are sorted by key, and aggregated afterwards.
+//! Likewise, once the accumulators of a call have grown too much, its further rows are sorted by group.
 
 use std::cmp::Ordering;
 
@@ -59,8 +60,11 @@ struct CallState {
     running: Vec<Running>,
     /// With `DISTINCT`, the rows so far: the arguments, the sort keys and the group. Its key is the current row.
     seen: SeenRows,
-    /// With an order, the same rows.
+    /// With an order, the same rows. Without one, those that came after the memory was full.
     ordered: Sorter,
+    /// What the accumulators have taken since their first rows.
+    grown_bytes: usize,
+    is_full: bool,
 }
 
 fn by_group(call: &AggregateCall) -> impl Fn(&[Value], &[Value]) -> Ordering + Copy {
@@ -81,18 +85,26 @@ impl CallState {
     /// Adds the current row to a group.
     #[inline]
     fn add(&mut self, call: &AggregateCall, group: usize, m: &mut Machine) -> Result<()> {
-        if call.distinct || !call.order.is_empty() {
+        let is_sorted = self.is_full || !call.order.is_empty();
+        if call.distinct || is_sorted {
             self.seen.recent.key.push(Value::Int(group as i64));
             let is_new = !call.distinct || self.seen.insert(m)?.1;
-            if is_new && !call.order.is_empty() {
+            if is_new && is_sorted {
                 self.ordered.push(&self.seen.recent.key, &[], by_group(call), m)?;
             }
             self.seen.recent.key.pop();
-            if !is_new || !call.order.is_empty() {
+            if !is_new || is_sorted {
                 return Ok(());
             }
         }
-        self.running[group].add(&call.callee, call.result, &self.seen.recent.key, m)
+        let running = &mut self.running[group];
+        let bytes_before = running.bytes;
+        running.add(&call.callee, call.result, &self.seen.recent.key, m)?;
+        if running.bytes > bytes_before && bytes_before > 0 {
+            self.grown_bytes += running.bytes - bytes_before;
+            self.is_full = self.running.len() > 1 && m.should_spill(self.grown_bytes);
+        }
+        Ok(())
     }
 
     fn visit_ordered(
@@ -114,7 +126,7 @@ impl CallState {
     }
 
     fn value(&mut self, call: &AggregateCall, group: usize, m: &mut Machine) -> Result<Value> {
-        if call.order.is_empty() {
+        if call.order.is_empty() && !self.is_full {
             return self.running[group].value(&call.callee, call.result, m);
         }
         if let Body::OrderedSet(body) = call.callee.function.body {
@@ -131,6 +143,9 @@ impl CallState {
             };
         }
         let mut running = Running::new(&call.callee, m)?;
+        if self.is_full {
+            std::mem::swap(&mut running, &mut self.running[group]);
+        }
         self.visit_ordered(call, group, m, |args, m| running.add(&call.callee, call.result, args, m))?;
         let value = running.value(&call.callee, call.result, m);
         running.release(m);
@@ -200,6 +215,7 @@ impl State {
         for call in &mut self.calls {
             call.seen.clear(m);
             call.ordered.clear(m);
+            (call.grown_bytes, call.is_full) = (0, false);
             std::mem::take(&mut call.running).into_iter().for_each(|running| running.release(m));
         }
     }

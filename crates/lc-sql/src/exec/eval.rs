@@ -118,6 +118,10 @@ impl Machine<'_, '_> {
                 self.eval(invariant).inspect(|value| self.vars.caches[*cache] = Some(value.clone()))
             }
             (Op::Subquery { id, volatile }, args) => self.subquery(*id, args, *volatile && !args.is_empty()),
+            (Op::Member, [value, list]) => match (self.eval(value)?, self.listed_subquery(list)) {
+                (value, Some((id, args))) => self.is_member(value, id, args).map(Value::from),
+                (value, None) => self.eval(list).and_then(|list| self.apply(expr, &mut [value, list])),
+            },
             (_, [only]) => self.eval(only).and_then(|only| self.apply(expr, &mut [only])),
             (_, [left, right]) => {
                 let mut values = [self.eval(left)?, self.eval(right)?];

@@ -5,9 +5,10 @@ use std::mem;
 use lc_sql_types::{Result, Value, bail};
 use smallvec::SmallVec;
 
+use super::spill::SeenRows;
 use super::{Cursor, Machine, Spool};
 use crate::plan::node::Usage;
-use crate::plan::{Expr, Slot, identical};
+use crate::plan::{Expr, Op, Slot, identical};
 
 #[derive(Default)]
 pub(crate) struct State {
@@ -18,6 +19,15 @@ pub(crate) struct State {
     rows: Spool,
     /// The rows of the previous round of a recursive CTE.
     pub(super) work: Spool,
+    members: Option<Box<Members>>,
+}
+
+/// The values of a subquery on the right of `IN`.
+#[derive(Default)]
+struct Members {
+    values: SeenRows,
+    has_value: bool,
+    has_null: bool,
 }
 
 impl Machine<'_, '_> {
@@ -52,7 +62,9 @@ impl Machine<'_, '_> {
 
     pub(super) fn subquery(&mut self, id: usize, args: &[Expr], always: bool) -> Result<Value> {
         let subplan = &self.subplans[id];
-        if self.enter(id, args, always)? {
+        // A run for `is_member` leaves no array.
+        let is_missing = subplan.usage == Usage::Array && self.vars.subplans[id].value.is_null();
+        if self.enter(id, args, always || is_missing)? {
             let mut items = SmallVec::<[Value; 1]>::new();
             while subplan.usage != Usage::Exists && self.pull(id)? {
                 if subplan.usage == Usage::Scalar && !items.is_empty() {
@@ -69,6 +81,39 @@ impl Machine<'_, '_> {
             };
         }
         Ok(self.vars.subplans[id].value.clone())
+    }
+
+    /// The subquery, if any, from which the list of an [`Op::Member`] is sorted once.
+    pub(super) fn listed_subquery<'e>(&self, list: &'e Expr) -> Option<(usize, &'e [Expr])> {
+        let sorted = list.args.first().filter(|it| matches!((&list.op, &it.op), (Op::Once(_), Op::Sorted)))?;
+        let id = sorted.args[0].subplan().filter(|id| self.subplans[*id].usage == Usage::Array)?;
+        Some((id, &sorted.args[0].args))
+    }
+
+    /// `value IN (subquery)`, where the subquery's arguments never change.
+    pub(super) fn is_member(&mut self, value: Value, id: usize, args: &[Expr]) -> Result<Option<bool>> {
+        let mut members = self.vars.subplans[id].members.take().map_or_else(|| self.members(id, args), Ok)?;
+        let is_null = value.is_null();
+        members.values.recent.key.splice(.., [value]);
+        let found = members.values.find()?.is_some();
+        let is_unknown = !found && (members.has_null || is_null && members.has_value);
+        self.vars.subplans[id].members = Some(members);
+        Ok((!is_unknown).then_some(found))
+    }
+
+    fn members(&mut self, id: usize, args: &[Expr]) -> Result<Box<Members>> {
+        let mut members = Box::<Members>::default();
+        self.enter(id, args, true)?;
+        while self.pull(id)? {
+            members.values.recent.set_key(&self.subplans[id].outputs, self)?;
+            if members.values.recent.key[0].is_null() {
+                members.has_null = true;
+            } else {
+                members.has_value = true;
+                members.values.insert(self)?;
+            }
+        }
+        Ok(members)
     }
 
     /// Rows are computed when the first reader reaches them, so a limit ends an endless recursion.

@@ -94,7 +94,7 @@ pub(crate) enum Op {
     Once(usize),
     /// Sorts an array for `Member`.
     Sorted,
-    /// `= ANY` by binary search.
+    /// `= ANY` by binary search. The rows of a subquery are hashed instead, so that they can spill.
     Member,
     /// The same for `(a, b) IN (query)`. Each row is an array, and those that contain a NULL sort last.
     SortedRows,

@@ -31,6 +31,7 @@ impl Session {
     }
 
     fn rebuild_online(&mut self, oid: Oid) -> Result<()> {
+        self.drop_copies(oid)?;
         let Some(copy) = self.committed(|cx| steps::add_copy(cx, oid))? else {
             self.fill_online(oid)?;
             return self.committed(|cx| steps::set_phase(cx, oid, IndexPhase::Ready));
@@ -42,7 +43,7 @@ impl Session {
 
     /// Rebuilds an unusable index of a large table. False if it must be repaired in one transaction.
     pub(super) fn repair_online(&mut self, oid: Oid) -> Result<bool> {
-        if self.drop_copies(oid)? {
+        if self.committed(|cx| steps::should_repair_online(cx, oid))? {
             return self.rebuild_online(oid).map(|()| true).inspect_err(|_| {
                 self.txn.rollback();
                 // Otherwise the next attempt does it.
@@ -52,9 +53,8 @@ impl Session {
         Ok(false)
     }
 
-    fn drop_copies(&mut self, oid: Oid) -> Result<bool> {
-        let Some(copies) = self.committed(|cx| steps::plan_repair(cx, oid))? else { return Ok(false) };
-        copies.into_iter().try_for_each(|copy| self.drop_online(copy)).map(|()| true)
+    fn drop_copies(&mut self, oid: Oid) -> Result<()> {
+        self.committed(|cx| steps::unfinished_copies(cx, oid))?.into_iter().try_for_each(|copy| self.drop_online(copy))
     }
 
     fn drop_online(&mut self, copy: Oid) -> Result<()> {

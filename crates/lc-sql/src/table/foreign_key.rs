@@ -22,7 +22,7 @@ use crate::access::{self, Use};
 use crate::context::Context;
 use crate::schema::{ColumnId, Constraint, ConstraintKind, ForeignKey, Index, Oid, Schema, Table};
 
-/// After this many locks on keys, a statement tries to lock the parent table instead, to bound its memory.
+/// After this many locks on keys, a statement whose locks cannot spill tries to lock the parent table instead.
 const KEY_LOCKS_MAX: usize = 50_000;
 
 /// The foreign keys that a statement has used.
@@ -180,6 +180,7 @@ impl Link {
     fn count_lock(&mut self, cx: &Context, child: Partition, parents: Partitions) -> Result<()> {
         self.key_locks += 1;
         if self.key_locks.is_multiple_of(KEY_LOCKS_MAX)
+            && !cx.txn.can_spill()?
             && row_count(cx.txn, self.index, parents)? > KEY_LOCKS_MAX as u64
             && cx.txn.lock_in(child, LockName::Object(self.parent.oid), LockMode::Exclusive, LockWait::NoWait)?
         {

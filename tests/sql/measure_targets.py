@@ -140,7 +140,7 @@ def test_commits_beside_a_large_one(tmp_path):
     with running_cluster(tmp_path, options=memory_options(3)) as cluster, ThreadPoolExecutor() as pool:
         server = Database(cluster.sql_port(REGION)).create("measured")
         psql_seconds(server, *ORDERS, "INSERT INTO orders VALUES (0)")
-        client, homes = server.connect(), cluster.cli("home", "history")
+        client, tables = server.connect(), cluster.cli("table", "list", "--json")
 
         def commit() -> float:
             return 1000 * seconds(lambda: client.execute("UPDATE orders SET customer = random() * 1000 WHERE id = 0"))
@@ -151,7 +151,7 @@ def test_commits_beside_a_large_one(tmp_path):
             times.append(commit())
         print(f"\nUPDATE in three regions: {updating.result():.1f} s. Other commits take {usual:.0f} ms before it, and meanwhile")
         print(f"{statistics.median(times):.0f} ms in the median and {max(times):.0f} ms at most (target: 250 ms more)")
-        assert cluster.cli("home", "history") == homes, "there was a failover"
+        assert cluster.cli("table", "list", "--json") == tables, "there was a failover"
 
 
 def test_sort(servers):

@@ -55,6 +55,10 @@ impl Cluster for PartitionTables {
         losses
     }
 
+    fn lacks_primary(&self, partition: Partition) -> bool {
+        self.server.node.lacks_home(&self.identity.database, partition.0)
+    }
+
     fn has_separate_primary(&self, partition: Partition, other: Partition) -> bool {
         let primary = |it: Partition| self.server.node.primary_of(&self.identity.database, it.0);
         // A primary that is changing is known in a moment.

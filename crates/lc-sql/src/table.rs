@@ -34,7 +34,7 @@ use std::sync::Arc;
 use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{Result, bail};
 
-pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable};
+pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable, still_recovering};
 pub(crate) use backfill::Backfill;
 pub(crate) use build::{
     build_index, has_label, rebuild_index, record_versions, require_unique_across_partitions, rewrite,

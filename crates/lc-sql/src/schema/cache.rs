@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_txn::{Direction, KeyRange, Partition, Scan, SchemaVersion, Snapshot, StorageId, StoredMaps, Transaction};
+use lc_sql_txn::{
+    Direction, KeyRange, Partition, Partitions, Scan, SchemaVersion, Snapshot, StorageId, StoredMaps, Transaction,
+};
 use lc_sql_types::Result;
 use parking_lot::Mutex;
 
@@ -86,12 +88,12 @@ impl SchemaReader {
         self.restricted()
     }
 
-    /// Whether the rows on this node come from a backup, and do not fit the last schema yet.
-    pub fn is_recovering(&self) -> bool {
+    /// The partitions whose rows on this node come from a backup, and do not fit the last schema yet.
+    pub fn unrecovered(&self) -> Partitions {
         let schema = &self.last.schema;
-        let Some(regions) = schema.regions().filter(|_| !self.losses.is_empty()) else { return false };
-        self.losses.iter().any(|loss| !regions.losses.contains(loss))
-            || regions.unchecked.iter().any(|oid| schema.table(*oid).is_some())
+        let Some(regions) = schema.regions().filter(|_| !self.losses.is_empty()) else { return Partitions::NONE };
+        let has_unchecked = regions.unchecked.iter().any(|oid| schema.table(*oid).is_some());
+        self.losses.iter().filter(|loss| has_unchecked || !regions.losses.contains(loss)).map(|loss| loss.0).collect()
     }
 
     fn restricted(&mut self) -> Arc<Schema> {

@@ -24,6 +24,11 @@ pub trait Cluster {
     fn losses(&self) -> Vec<(Partition, u32)> {
         Vec::new()
     }
+    /// Whether a partition has no primary until nodes join or its dials change.
+    fn lacks_primary(&self, _partition: Partition) -> bool {
+        false
+    }
+
     /// Whether a partition's primary is reachable, and is not also that of `other`.
     fn has_separate_primary(&self, _partition: Partition, _other: Partition) -> bool {
         true

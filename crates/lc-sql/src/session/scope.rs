@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, Snapshot, Transaction, Waiter as _};
-use lc_sql_types::{Result, error};
+use lc_sql_types::Result;
 
 use super::{Role, Session, State};
 use crate::context::Context;
@@ -84,21 +84,25 @@ impl Session {
         Ok(scope)
     }
 
-    /// After a loss of disks, a client's transaction waits until the rows fit the schema.
+    /// After a loss of disks, a client's transaction waits until the rows fit the schema. If that needs an operator,
+    /// the transaction goes on, and only its statements on those rows fail.
     fn local_scope(&mut self) -> Result<Scope> {
         for _ in 0..RECOVERY_CHECKS_MAX {
             let scope = self.scope_of(self.txn.snapshot_in(Partitions::default(), Freshness::Local)?)?;
-            if !self.state.schemas.is_recovering()
-                || self.state.has_queried
-                || self.state.process.activity.lock().is_hidden
-            {
+            let lost = self.state.schemas.unrecovered();
+            self.state.unrecovered = Partitions::NONE;
+            if lost.is_empty() || self.state.process.activity.lock().is_hidden {
+                return Ok(scope);
+            }
+            let lacks_primary = |partition| self.state.host.cluster().is_some_and(|it| it.lacks_primary(partition));
+            if self.state.has_queried || lost.iter().any(lacks_primary) {
+                self.state.unrecovered = lost;
                 return Ok(scope);
             }
             self.state.check_interrupts()?;
             self.state.process.park(RECOVERY_CHECK_INTERVAL);
         }
-        Err(error!(CANNOT_CONNECT_NOW, "this node's restricted rows are still being recovered from a backup")
-            .with_hint("Retry later. The recovery needs the primaries of all partitions."))
+        Err(crate::table::still_recovering())
     }
 
     /// Binds the names of a new statement. A node without its read lease may lack the last DDL, so it catches up and

@@ -43,6 +43,8 @@ pub(crate) struct State {
     pub schemas: SchemaReader,
     pub deferred: Deferred,
     pub attempt: Attempt,
+    /// The partitions that the statement must not use, because their rows do not fit its schema yet.
+    pub unrecovered: Partitions,
     /// The partitions into which the transaction has moved tables, if they can be restricted.
     pub moved_into: Partitions,
     /// The `created_ms` of those tables.
@@ -109,6 +111,7 @@ impl State {
             statement_micros: now,
             deferred: Deferred::default(),
             attempt: Attempt::default(),
+            unrecovered: Partitions::NONE,
             moved_into: Partitions::NONE,
             moved_tables: Default::default(),
             meter: Meter::default(),

@@ -114,7 +114,16 @@ pub(super) fn enclosing(cx: &mut Context, schema: &Schema, inner: Partition, out
     Ok(outer.iter().filter(|outer| is_within(schema, inner, *outer) && is_placed(*outer)).collect())
 }
 
+pub(crate) fn still_recovering() -> Error {
+    error!(CANNOT_CONNECT_NOW, "this node's restricted rows are still being recovered from a backup").with_hint(
+        "Retry later. The recovery needs the primaries of all partitions; `lightcone alarms` names a missing one.",
+    )
+}
+
 fn locate<'a>(cx: &'a mut Context, partitions: Partitions) -> Result<&'a Attempt> {
+    if !(partitions & cx.session.unrecovered).is_empty() {
+        return Err(still_recovering());
+    }
     let attempt = &mut cx.session.attempt;
     for partition in (partitions - attempt.located).iter() {
         // Without regions, a statement that writes has been forwarded to the only primary.

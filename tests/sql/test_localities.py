@@ -265,6 +265,8 @@ def test_a_restriction_that_only_the_catalogue_has_is_in_force(start_cluster, tm
     wait_until(lambda: not refusal(at(cluster, EU)), "the database is restored")
     inside = at(cluster, EU).connect()
     assert inside.execute("SHOW SUPER REGIONS FROM DATABASE shop").fetchall() == []
+    # Until then, writers scan the table instead of locking keys, and no key leaves the placement.
+    wait_until(lambda: not value(inside, "SELECT indcheckxmin FROM pg_index"), "the restored index is rebuilt")
     assert_refused(inside, {"INSERT INTO t VALUES (1)": "42501", "CREATE TABLE copy AS TABLE t": "42501"})
     inside.execute("ALTER TABLE t DROP CONSTRAINT t_n_key")
     inside.execute(f"ALTER DATABASE shop {RESTRICT}")

@@ -349,7 +349,8 @@ impl Session {
         let zones: Partitions = regions.zones.iter().map(|it| it.1).collect();
         let unused = schema.tables().fold(zones, |left, table| left - table.partitions);
         let readable = |partition| self.txn.place(partition).map(|it| it.is_readable.then_some(partition)).transpose();
-        (regions.partitions() - unused).iter().filter_map(readable).collect()
+        // The schema can reach a remote region before the catalogue names its new partitions.
+        ((regions.partitions() - unused) & self.txn.partitions()?).iter().filter_map(readable).collect()
     }
 }
 

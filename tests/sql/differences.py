@@ -2,7 +2,8 @@
 
 Usage: differences.py POSTGRESQL_PORT LIGHTCONE_PORT FILE...
 
-A statement ends with `;` at the end of a line. The data of `COPY … FROM STDIN` follows it, up to a line `\\.`.
+A statement ends with `;` at the end of a line, except in a body whose `$$` ends the first line.
+The data of `COPY … FROM STDIN` follows it, up to a line `\\.`.
 After a line `-- refused`, only Lightcone runs the next statement, and must refuse it with 0A000.
 """
 
@@ -34,7 +35,8 @@ def statements(script: str) -> Iterator[Statement]:
             current.is_refused |= line.strip() == "-- refused"
             continue
         current.line, current.text = current.line or number, current.text + line + "\n"
-        if line.rstrip().endswith(";"):
+        is_in_body = current.text.split("\n")[0].endswith("$$") and current.text.count("$$") == 1
+        if line.rstrip().endswith(";") and not is_in_body:
             if re.match(r"(?is)copy\b.*\bfrom stdin", current.text):
                 while (row := next(lines)[1]) != "\\.":
                     current.data += row + "\n"

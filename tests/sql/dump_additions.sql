@@ -31,3 +31,33 @@ CREATE VIEW a_total (who, spent) AS SELECT c.name, sum(total) FROM customer c LE
 CREATE VIEW a_rank AS SELECT *, rank() OVER (ORDER BY spent DESC), CASE WHEN spent > 2280 THEN 'happy'::mood END FROM a_total;
 CREATE VIEW referrals AS
     WITH RECURSIVE chain AS (SELECT 1 AS id UNION SELECT referrer FROM customer JOIN chain USING (id)) TABLE chain;
+
+-- Stored code, and the types and policies that use it.
+CREATE SCHEMA code;
+CREATE EXTENSION citext;
+CREATE EXTENSION "uuid-ossp" SCHEMA code;
+CREATE FUNCTION code.is_short(text, most int DEFAULT 5) RETURNS boolean LANGUAGE sql IMMUTABLE STRICT PARALLEL SAFE
+    AS 'SELECT length($1) <= most';
+CREATE DOMAIN code.tag AS text NOT NULL DEFAULT 'none' CONSTRAINT short CHECK (code.is_short(VALUE));
+CREATE TYPE code.place AS (tag code.tag, level numeric(3,1));
+CREATE TABLE code.notes (
+    id uuid PRIMARY KEY DEFAULT code.uuid_generate_v4(), mail citext, tag code.tag, place code.place, grid int[], edits int
+);
+CREATE FUNCTION code.count_edit() RETURNS trigger LANGUAGE plpgsql SECURITY DEFINER SET search_path = code, pg_temp AS $$
+BEGIN NEW.edits := coalesce(OLD.edits, 0) + 1; RETURN NEW; END $$;
+CREATE FUNCTION code.tagged(wanted text) RETURNS SETOF code.notes LANGUAGE sql STABLE ROWS 5
+    AS 'SELECT * FROM code.notes WHERE tag = wanted';
+CREATE PROCEDURE code.clear(INOUT n bigint) LANGUAGE plpgsql AS 'BEGIN DELETE FROM code.notes; END';
+CREATE FUNCTION code.longer(text, text) RETURNS text LANGUAGE sql AS 'SELECT greatest($1, $2)';
+CREATE AGGREGATE code.longest(text) (SFUNC = code.longer, STYPE = text, INITCOND = '');
+CREATE TRIGGER counts BEFORE INSERT OR UPDATE OF tag ON code.notes FOR EACH ROW WHEN (NEW.edits IS NULL) EXECUTE FUNCTION code.count_edit('a');
+CREATE TRIGGER idle BEFORE UPDATE ON code.notes FOR EACH ROW EXECUTE FUNCTION code.count_edit();
+ALTER TABLE code.notes DISABLE TRIGGER idle, ENABLE ROW LEVEL SECURITY;
+CREATE POLICY edited ON code.notes FOR UPDATE USING (edits > 0) WITH CHECK (edits IN (SELECT n.edits FROM code.notes n));
+CREATE VIEW code.fresh WITH (security_barrier) AS SELECT id, edits FROM code.notes WHERE edits = 1 WITH LOCAL CHECK OPTION;
+REVOKE EXECUTE ON FUNCTION code.tagged FROM PUBLIC;
+COMMENT ON FUNCTION code.tagged IS 'by tag';
+COMMENT ON TRIGGER counts ON code.notes IS 'counts edits';
+COMMENT ON POLICY edited ON code.notes IS 'only edited notes';
+COMMENT ON DOMAIN code.tag IS 'a short word';
+INSERT INTO code.notes (id, mail, place, grid) VALUES (code.uuid_nil(), 'Ann@x', ('a b', 1.5), '{{1,2},{3,4}}');

@@ -24,8 +24,9 @@ RELATIONS = f"(SELECT oid FROM pg_class WHERE oid >= {FIRST_USER_OID} AND relnam
 NAMESPACES = "('public', 'Other')"
 SYSTEM_NAMESPACES = ("pg_catalog", "information_schema", "pg_toast")
 SYSTEM_COLUMNS = ("cmax", "cmin", "ctid", "tableoid", "xmax", "xmin")
-# PostgreSQL lacks the first two. The last has a column of the type pg_lsn, which is text in Lightcone.
-UNCOMPARED = ("lightcone_", "pg_stat_statements", "pg_subscription")
+UNCOMPARED = ("lightcone_", "pg_stat_statements")
+# These types of columns in empty catalogs are text in Lightcone: pg_lsn and anyarray.
+AS_TEXT = (3220, 2277)
 
 Pair = tuple[Database, Database]
 
@@ -225,9 +226,10 @@ def test_each_system_relation_has_the_same_columns_and_can_be_read(
         assert len(names) > 60
         for (name,) in names:
             if not name.startswith(UNCOMPARED):
-                assert description(ours, f"TABLE {name}") == description(
-                    theirs, f"TABLE {name}"
-                )
+                found, expected = (description(it, f"TABLE {name}")[1] for it in (ours, theirs))
+                assert len(found) == len(expected), name
+                for column, other in zip(found, expected, strict=True):
+                    assert column == other or other[1] in AS_TEXT and column == (other[0], 25), name
             for is_binary in (False, True):
                 ours.execute(f"TABLE {name}", binary=is_binary).fetchall()
 

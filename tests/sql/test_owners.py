@@ -39,6 +39,68 @@ SCRIPTS = {
         ann: CREATE SCHEMA s; CREATE TYPE s.e AS ENUM ('a')
         bob: DROP TYPE s.e
     """,
+    "row security": """
+        admin: CREATE TABLE t (id int PRIMARY KEY, who name DEFAULT current_user, n int); GRANT ALL ON t TO {ann}, {bob}
+        admin: INSERT INTO t VALUES (1, '{ann}', 1), (2, '{bob}', 0); ALTER TABLE t ENABLE ROW LEVEL SECURITY
+        ann: SELECT id FROM t
+        admin: CREATE POLICY own ON t USING (who = current_user); CREATE POLICY small ON t AS RESTRICTIVE TO {team} USING (id < 9)
+        ann: SELECT id FROM t WHERE 1 / n = 1
+        ann: SELECT count(*) FROM t WHERE id = 2
+        ann: INSERT INTO t (id) VALUES (3) RETURNING id
+        ann: INSERT INTO t (id) VALUES (9)
+        bob: INSERT INTO t (id) VALUES (9)
+        ann: INSERT INTO t VALUES (4, '{bob}')
+        ann: UPDATE t SET who = '{bob}'
+        ann: INSERT INTO t (id) VALUES (2) ON CONFLICT (id) DO UPDATE SET n = 5
+        ann: MERGE INTO t USING (VALUES (1), (2)) s (id) ON t.id = s.id WHEN MATCHED THEN UPDATE SET n = 7
+        ann: DELETE FROM t WHERE id > 1 RETURNING id
+        ann: SET row_security = off; TABLE t
+        admin: SELECT id, n FROM t ORDER BY id
+        admin: CREATE VIEW every AS TABLE t; CREATE VIEW mine WITH (security_invoker) AS TABLE t; GRANT SELECT ON every, mine TO {bob}
+        bob: SELECT (SELECT count(*) FROM every), (SELECT count(*) FROM mine)
+        admin: PREPARE counted AS SELECT count(*) FROM t; EXECUTE counted
+        admin: SET ROLE {ann}; EXECUTE counted
+        admin: RESET ROLE; ALTER TABLE t OWNER TO {bob}
+        bob: SELECT count(*) FROM t
+        bob: ALTER TABLE t FORCE ROW LEVEL SECURITY; SELECT count(*) FROM t
+        ann: DROP POLICY own ON t
+    """,
+    "columns": """
+        admin: CREATE TABLE t (id int, n int, secret text); INSERT INTO t VALUES (1, 1, 's')
+        admin: GRANT SELECT (id, n), UPDATE (n), INSERT (id) ON t TO {ann}
+        ann: SELECT id, count(*) FROM t GROUP BY id
+        ann: TABLE t
+        ann: SELECT id FROM t WHERE secret = 's'
+        ann: SELECT t FROM t
+        ann: UPDATE t SET n = n + 1 RETURNING n
+        ann: UPDATE t SET id = 2
+        ann: UPDATE t SET n = 3 RETURNING secret
+        ann: INSERT INTO t (id) VALUES (2)
+        ann: INSERT INTO t VALUES (2, 2)
+        ann: COPY t (secret) TO STDOUT
+        ann: SELECT has_column_privilege('t', 'n', 'update'), has_column_privilege('t', 'secret', 'select'), has_any_column_privilege('t', 'insert')
+        admin: REVOKE SELECT ON t FROM {ann}
+        ann: SELECT id FROM t
+    """,
+    "functions": """
+        admin: CREATE TABLE t (n int); INSERT INTO t VALUES (1); GRANT CREATE ON SCHEMA public TO {ann}
+        admin: CREATE FUNCTION plain() RETURNS int LANGUAGE sql AS 'TABLE t'
+        admin: CREATE FUNCTION trusted() RETURNS text LANGUAGE sql SECURITY DEFINER AS 'SELECT n || current_user FROM t'
+        ann: SELECT plain()
+        ann: SELECT trusted(), current_user = '{ann}'
+        ann: CREATE OR REPLACE FUNCTION trusted() RETURNS text LANGUAGE sql RETURN 'mine'
+        ann: DROP FUNCTION plain
+        admin: REVOKE ALL ON FUNCTION trusted FROM PUBLIC; GRANT EXECUTE ON ALL FUNCTIONS IN SCHEMA public TO {bob}
+        ann: SELECT trusted()
+        bob: SELECT trusted(), has_function_privilege('{ann}', 'trusted()', 'execute')
+        ann: CREATE FUNCTION of_ann() RETURNS int LANGUAGE sql SECURITY DEFINER AS 'TABLE t'
+        admin: SELECT of_ann()
+        ann: CREATE FUNCTION escape() RETURNS void LANGUAGE plpgsql SECURITY DEFINER AS 'BEGIN SET ROLE NONE; SET ROLE {bob}; END'
+        admin: SELECT escape()
+        ann: CREATE FUNCTION spy() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NEW; END'
+        ann: CREATE TRIGGER spy BEFORE INSERT ON t EXECUTE FUNCTION spy()
+        ann: SET session_replication_role = replica
+    """,
     "set role": """
         admin: CREATE TABLE t (id int); GRANT SELECT ON t TO {ann}; GRANT CREATE ON SCHEMA public TO {team}
         bob: SET ROLE {team}
@@ -152,6 +214,17 @@ def test_rights_are_the_same_from_another_region(regional_cluster, reference, na
             database.alter(f'SET PRIMARY REGION "{US}"')
         found = play(SCRIPTS[name], database, regional_cluster.sql_port(EU))
     assert found.splitlines() == play(SCRIPTS[name], reference, reference.port).splitlines()
+
+
+@pytest.mark.short
+def test_copy_obeys_policies(either):
+    user, client = unique_name(), either.connect()
+    client.execute(f"""CREATE USER {user}; GRANT CONNECT ON DATABASE {either.name} TO {user};
+        CREATE TABLE t AS SELECT generate_series(1, 3) AS n; GRANT ALL ON t TO {user};
+        ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE POLICY small ON t USING (n < 2); SET ROLE {user}""")
+    with client.cursor().copy("COPY t TO STDOUT") as rows:
+        assert b"".join(rows) == b"1\n"
+    assert failure(client, "COPY t FROM STDIN") == "0A000"
 
 
 @pytest.mark.short

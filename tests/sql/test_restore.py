@@ -57,6 +57,27 @@ def node(nodes, tmp_path):
     return node
 
 
+def test_restored_tables_keep_their_triggers_types_and_policies(node):
+    client = connect(node)
+    client.execute("""CREATE DOMAIN small AS int CHECK (VALUE < 10); CREATE TYPE pair AS (n small, state state);
+        CREATE FUNCTION twice(int) RETURNS int LANGUAGE sql IMMUTABLE RETURN 2 * $1;
+        CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.n := twice(NEW.n); RETURN NEW; END';
+        CREATE TABLE t (n small, p pair); CREATE UNIQUE INDEX ON t (twice(n));
+        CREATE TRIGGER fill BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION fill();
+        CREATE POLICY low ON t USING (t.n < twice(2)); ALTER TABLE t ENABLE ROW LEVEL SECURITY;
+        CREATE USER app PASSWORD 'secret'; GRANT SELECT ON t TO app; INSERT INTO t VALUES (1, (1, 'paid')), (2, NULL)""")
+    before = as_of(moment())
+    client.execute(f"RESTORE TABLE t {before} INTO old")
+    connect(node, "postgres").execute(f"RESTORE DATABASE shop {before} INTO copy")
+    for database, table in [("shop", "old"), ("copy", "t")]:
+        client = connect(node, database)
+        assert value(client, f"INSERT INTO {table} VALUES (3) RETURNING n") == 6
+        assert [failure(client, f"INSERT INTO {table} VALUES ({n})") for n in (1, 5)] == ["23505", "23514"]
+        assert connect(node, database, "app").execute(f"SELECT n, to_json(p) FROM {table}").fetchall() == [(2, {"n": 1, "state": "paid"})]
+    connect(node).execute("DROP FUNCTION fill CASCADE")
+    assert failure(connect(node), f"RESTORE TABLE t {before} INTO older") == "42704"
+
+
 @pytest.mark.short
 def test_a_dropped_table_returns_with_its_rows_types_sequence_and_grants(node):
     client = connect(node)

@@ -281,6 +281,7 @@ const OWNERS: &[(&str, &str)] = &[
 /// The crates that a pure crate may import: memory, hashing, a keyed hash, text forms, errors. Nothing that does I/O, waits, or is random.
 const PURE_VENDORS: &[&str] = &[
     "base64",
+    "bcrypt",
     "bigdecimal",
     "jiff",
     "md-5",

@@ -26,6 +26,8 @@ pub(crate) struct ClusterAccess {
     identity: Arc<Identity>,
     /// From `SET ROLE`.
     role: RefCell<Option<String>>,
+    /// Whether `role` is the owner of a `SECURITY DEFINER` function.
+    is_definer: std::cell::Cell<bool>,
     uncommitted: RefCell<Uncommitted>,
     cached: RefCell<Cached>,
 }
@@ -92,6 +94,7 @@ impl ClusterAccess {
             server: server.clone(),
             identity: identity.clone(),
             role: RefCell::default(),
+            is_definer: Default::default(),
             uncommitted: RefCell::default(),
             cached: RefCell::default(),
         }
@@ -123,11 +126,15 @@ impl ClusterAccess {
         self.identity.is_operator || is_superuser(&self.user())
     }
 
+    fn can_act_as(&self, role: &str) -> bool {
+        self.is_definer.get() || self.may_assume(role)
+    }
+
     /// Whether the session's permissions pass a test. A role that its user may not assume, or no longer, has none.
     fn may(&self, test: impl Fn(&Principal) -> bool) -> bool {
         match &*self.role.borrow() {
             None => self.identity.is_operator || test(&self.user()),
-            Some(role) => self.may_assume(role) && test(&self.principal_of(role)),
+            Some(role) => self.can_act_as(role) && test(&self.principal_of(role)),
         }
     }
 
@@ -135,7 +142,7 @@ impl ClusterAccess {
         match &*self.role.borrow() {
             None if self.identity.is_operator => SqlRights::owner(),
             None => rights_in(&self.server, &self.user(), database),
-            Some(role) if self.may_assume(role) => rights_in(&self.server, &self.principal_of(role), database),
+            Some(role) if self.can_act_as(role) => rights_in(&self.server, &self.principal_of(role), database),
             Some(_) => SqlRights::default(),
         }
     }
@@ -226,7 +233,7 @@ impl ClusterAccess {
         let epoch = Some(self.server.node.0.access_epoch());
         if self.cached.borrow().epoch != epoch {
             let (rights, own) = (self.rights(&self.identity.database), self.current_role());
-            let roles = if self.may_assume(&own) { lc_sql::roles_of(&self.directory(), &own) } else { BTreeSet::new() };
+            let roles = if self.can_act_as(&own) { lc_sql::roles_of(&self.directory(), &own) } else { BTreeSet::new() };
             let is_audited =
                 self.server.node.0.access().audited.as_ref().is_some_and(|it| !it.tables.restricted().is_empty());
             self.cached.replace(Cached { epoch, rights, is_audited, roles });
@@ -242,8 +249,8 @@ impl ClusterAccess {
 }
 
 impl Access for ClusterAccess {
-    fn act_as(&self, role: Option<&str>) {
-        if self.role.borrow().as_deref() != role {
+    fn act_as(&self, role: Option<&str>, is_definer: bool) {
+        if self.is_definer.replace(is_definer) != is_definer || self.role.borrow().as_deref() != role {
             self.role.replace(role.map(str::to_owned));
             self.cached.take();
         }

@@ -73,6 +73,14 @@ impl Host for ClusterHost {
         RealRandom.u64()
     }
 
+    fn connections_max(&self) -> Option<usize> {
+        Some(self.server.settings.connections_max)
+    }
+
+    fn start_micros(&self) -> Option<i64> {
+        Some(self.server.start_micros)
+    }
+
     fn addresses(&self) -> Option<crate::socket::Addresses> {
         self.identity.addresses
     }

@@ -115,7 +115,8 @@ impl Monitor for SessionMonitor {
         // `BEGIN` and `SET` succeed without a primary, and would hide an outage.
         let Some(kind) = kind.or(error.map(|_| "SQL")) else { return };
         server.node.count_statement(table, kind, error.map_or(Outcome::Done, outcome), took, || {
-            let detail = error.map_or(("db.query.text", text), |state| ("db.response.status_code", state.code()));
+            let detail =
+                error.as_ref().map_or(("db.query.text", text), |state| ("db.response.status_code", state.code()));
             vec![(detail.0, detail.1.to_owned()), ("lightcone.round_trips", round_trips.to_string())]
         });
     }

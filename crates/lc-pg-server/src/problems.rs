@@ -27,7 +27,7 @@ pub(crate) struct Problems {
 #[derive(Default)]
 struct State {
     /// By the first two characters of the SQLSTATE.
-    errors: BTreeMap<&'static str, u64>,
+    errors: BTreeMap<String, u64>,
     /// By database: a minute since the node's start, and the failures in the one before it and in that one.
     failures: BTreeMap<String, (u64, [u64; 2])>,
     second: u64,
@@ -69,12 +69,12 @@ impl Problems {
     /// `None` if this second has had enough lines. Otherwise the number of those that were left out.
     fn count(&self, now: Duration, database: &str, error: Option<SqlState>) -> Option<u64> {
         let (state, minute) = (&mut *self.state.lock(), now.as_secs() / MINUTE.as_secs());
-        if let Some(class) = error.map(|error| &error.code()[..2]) {
-            *state.errors.entry(class).or_default() += 1;
+        if let Some(class) = error.map(|error| error.code()[..2].to_owned()) {
+            *state.errors.entry(class.clone()).or_default() += 1;
             state.failures.retain(|_, (last, _)| *last + 1 >= minute);
             let failures = state.failures.entry(database.to_owned()).or_insert((minute, [0, 0]));
             *failures = (minute, in_minute(*failures, minute));
-            failures.1[1] += u64::from(!matches!(class, "23" | "40"));
+            failures.1[1] += u64::from(!matches!(&*class, "23" | "40"));
         }
         if state.second != now.as_secs() {
             (state.second, state.lines) = (now.as_secs(), 0);
@@ -93,7 +93,7 @@ fn log(server: &SqlServer, Identity { database, user, pid, .. }: &Identity, stat
     let may_have_value = statement.error.is_some_and(|state| state.code().starts_with("42"));
     let text = if may_have_value && has_restrictions(server, database) { "" } else { statement.text };
     let (ms, omitted) = (statement.took.as_millis() as u64, (omitted > 0).then_some(omitted));
-    match statement.error.map(SqlState::code) {
+    match statement.error.as_ref().map(SqlState::code) {
         Some(sqlstate) => tracing::info!(database, user, pid, sqlstate, ms, text, omitted, "a SQL statement failed"),
         None => tracing::info!(database, user, pid, ms, text, omitted, "a SQL statement was slow"),
     }
@@ -124,7 +124,7 @@ impl SqlServer {
     }
 
     /// Since the node's start: the failed statements by the class of their SQLSTATE, and the slow ones.
-    pub fn problem_counts(&self) -> (BTreeMap<&'static str, u64>, u64) {
+    pub fn problem_counts(&self) -> (BTreeMap<String, u64>, u64) {
         (self.problems.state.lock().errors.clone(), self.problems.slow.load(Relaxed))
     }
 }

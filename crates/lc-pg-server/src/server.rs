@@ -71,6 +71,8 @@ pub struct SqlServer {
     pub(crate) archive: Option<Arc<dyn Archive>>,
     pub(crate) runtime: Handle,
     pub(crate) clock: RealClock,
+    /// Microseconds since 1970.
+    pub(crate) start_micros: i64,
     pub(crate) engine: Arc<Engine>,
     pub(crate) sessions: Sessions,
     pub(crate) channels: Channels,
@@ -100,6 +102,7 @@ impl SqlServer {
             archive,
             runtime: Handle::current(),
             clock: RealClock::new(),
+            start_micros: RealClock::new().wall_micros() as i64,
             engine: Arc::new(Engine::new(settings.memory_bytes_max).with_spill(Spill::to(Arc::new(files)))),
             sessions: Sessions::default(),
             channels: Channels::default(),

@@ -14,6 +14,8 @@ use socket2::{SockRef, TcpKeepalive};
 
 /// How soon an idle session notices that it must end.
 const IO_TIMEOUT: Duration = Duration::from_millis(500);
+/// How often a listening session looks for notifications.
+const NOTIFICATION_CHECK: Duration = Duration::from_millis(5);
 /// `lc-pg` has a shorter limit, but cannot interrupt a slow TLS handshake.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(35);
 /// A shorter request makes no system call to look for its client.
@@ -167,6 +169,10 @@ impl lc_pg::Stream for ClientStream {
         let (tls, end_point) = self.offered.take().ok_or(ErrorKind::Unsupported)?.accept_sql(self.socket.clone())?;
         (self.tls, self.end_point) = (Some(tls), end_point);
         Ok(())
+    }
+
+    fn set_impatient(&mut self, is_impatient: bool) -> io::Result<()> {
+        self.socket.0.stream.set_read_timeout(Some(if is_impatient { NOTIFICATION_CHECK } else { IO_TIMEOUT }))
     }
 
     fn is_encrypted(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use std::vec;
 
-use lc_sql::{Checkpoint, Formats, Outcome, Parsed, Session, Severity, Status};
+use lc_sql::{Checkpoint, Formats, Outcome, Parsed, Session, Status};
 use lc_sql_txn::{CommitId, PrimaryFault};
 use lc_sql_types::{Error, Result, SqlState, bail, error};
 use pgwire::messages::copy::CopyFail;
@@ -316,6 +316,10 @@ impl<S: Sink> Backend<S> {
     /// Ends the request.
     pub fn ready(&mut self) {
         self.add_notices();
+        if self.forwarded.is_none() && self.session.is_listening() {
+            // The wait for the next request gets the same error.
+            _ = self.add_notifications();
+        }
         for (name, value) in self.session.end_request() {
             self.replies.setting(name, &value);
         }
@@ -327,11 +331,18 @@ impl<S: Sink> Backend<S> {
         (self.phase, self.attempt) = (Phase::Ready, None);
     }
 
+    /// Returns whether more may be waiting.
+    pub fn add_notifications(&mut self) -> Result<bool> {
+        let found = self.session.notifications()?;
+        found.iter().flatten().for_each(|it| self.replies.notification(it));
+        Ok(found.is_some())
+    }
+
     /// Follows every statement, any of which can change the encoding.
     fn add_notices(&mut self) {
         self.replies.encoding = self.session.encoding();
         for (severity, notice) in self.session.take_notices() {
-            self.replies.notice(if severity == Severity::Warning { "WARNING" } else { "NOTICE" }, &notice);
+            self.replies.notice(severity.name(), &notice);
         }
     }
 }

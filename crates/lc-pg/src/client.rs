@@ -21,6 +21,10 @@ pub trait Stream: Read + Write {
         false
     }
 
+    /// From now on, a read waits only a few milliseconds, or again as long as at first.
+    fn set_impatient(&mut self, _is_impatient: bool) -> std::io::Result<()> {
+        Ok(())
+    }
     /// Encrypts everything from here on.
     fn start_tls(&mut self) -> std::io::Result<()> {
         Err(ErrorKind::Unsupported.into())

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, BytesMut};
-use lc_sql::{Formats, Output, Process, ResultColumn};
+use lc_sql::{Formats, Notification, Output, Process, ResultColumn};
 use lc_sql_types::{Encoding, Error, Result};
 use pgwire::messages::Message;
 use pgwire::messages::copy::{CopyDone, CopyInResponse, CopyOutResponse};
@@ -59,6 +59,10 @@ impl<S: Sink> Replies<S> {
 
     pub fn notice(&mut self, severity: &str, notice: &Error) {
         self.put(b'N', &[], &fields(severity, notice, self.encoding));
+    }
+
+    pub fn notification(&mut self, Notification { pid, channel, payload }: &Notification) {
+        self.put(b'A', &pid.to_be_bytes(), &self.encoding.encode_lossy(&format!("{channel}\0{payload}\0")));
     }
 
     pub fn setting(&mut self, name: &str, value: &str) {
@@ -150,6 +154,7 @@ fn fields(severity: &str, error: &Error, encoding: Encoding) -> Vec<u8> {
         (b's', error.schema.as_deref()),
         (b't', error.table.as_deref()),
         (b'c', error.column.as_deref()),
+        (b'd', error.data_type.as_deref()),
         (b'n', error.constraint.as_deref()),
         (b'R', error.routine),
     ];

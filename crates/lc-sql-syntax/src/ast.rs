@@ -4,13 +4,19 @@
 #![allow(missing_docs, reason = "most fields and variants are named after the SQL clause that they hold")]
 
 mod access;
+mod code;
 mod ddl;
 mod expr;
+pub mod plpgsql;
 mod query;
 mod regions;
 mod statement;
 
 pub use access::{Access, Grant, GrantTarget, Grantee, Privilege, RoleName};
+pub use code::{
+    CreateAggregate, CreateDomain, CreateFunction, CreateTrigger, Event, FunctionBody, FunctionOption, Parameter,
+    ParameterMode, Policy, Returns, RoutineName, Timing, TriggerMode, VariableType,
+};
 pub use ddl::{
     AlterAction, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs,
     CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, OnCommit,
@@ -22,8 +28,8 @@ pub use expr::{
 };
 pub use query::{
     Alias, Assignment, ConflictAction, ConflictTarget, Cte, Delete, Distinct, FromFunction, FromItem, Insert, Join,
-    JoinCondition, JoinKind, LockStrength, LockWait, Locking, OnConflict, Overriding, Query, QueryBody, Select,
-    SelectItem, SetOperator, TableRef, Target, Update, With,
+    JoinCondition, JoinKind, LockStrength, LockWait, Locking, Merge, MergeAction, MergeWhen, OnConflict, Overriding,
+    Query, QueryBody, Select, SelectItem, SetOperator, TableRef, Target, Update, With,
 };
 pub use regions::{AsOf, DatabaseRegions, Locality, RegionAction, Survival, ZoneConfig};
 pub use statement::{

@@ -22,6 +22,7 @@ use crate::ast::{Expr, Name, Pos, Query, Statement, TypeName};
 pub use crate::budget::Reserve;
 pub use crate::lexer::normalize;
 use crate::parser::Parser;
+pub use crate::parser::{parse_plpgsql, parse_sql_function};
 
 /// The levels that a statement may have. Each operator of `a + b + c` is a level, and so is each join or `UNION`;
 /// a chain of `AND` or of `OR` is a single one.
@@ -34,7 +35,8 @@ const PRINTED_DEPTH_MAX: usize = 4 * DEPTH_MAX;
 pub struct Script {
     /// Each statement, with its bytes in the text.
     pub statements: Vec<(Statement, Range<usize>)>,
-    /// For each statement, the unqualified names of the relations and CTEs that it reads or writes.
+    /// For each statement, the unqualified names of the relations and CTEs that it reads or writes. The names of the
+    /// functions that it calls are among them, and end with `()`.
     pub tables: Vec<Vec<String>>,
     /// The names of all CTEs.
     pub ctes: Vec<String>,

@@ -5,10 +5,12 @@
 mod access;
 mod alter;
 mod call;
+mod code;
 mod ddl;
 mod dml;
 mod expr;
 mod grouping;
+mod plpgsql;
 mod query;
 mod regions;
 mod statement;
@@ -24,6 +26,7 @@ use crate::ast::{AsOf, Ident, Name, Pos};
 use crate::budget::{Budget, Reserve};
 use crate::lexer::{self, Kind, NEAR_BYTES_MAX, Token, Tokens};
 use crate::{DEPTH_MAX, Script, syntax_error, unsupported};
+pub use plpgsql::{parse_plpgsql, parse_sql_function};
 
 pub(crate) struct Parser<'a> {
     source: &'a str,
@@ -41,6 +44,9 @@ pub(crate) struct Parser<'a> {
     tables: Vec<String>,
     ctes: Vec<String>,
     as_of: Option<(AsOf, Pos)>,
+    /// The table of a `SELECT … INTO`, and whether it is temporary.
+    into: Option<(Name, bool)>,
+    code: plpgsql::Progress,
 }
 
 impl<'a> Parser<'a> {
@@ -69,6 +75,8 @@ impl<'a> Parser<'a> {
             tables: Vec::new(),
             ctes: Vec::new(),
             as_of: None,
+            into: None,
+            code: plpgsql::Progress::default(),
         };
         let tree = rule(&mut parser)?;
         if parser.kind() == Kind::End { Ok(tree) } else { Err(parser.unexpected()) }
@@ -80,7 +88,15 @@ impl<'a> Parser<'a> {
             if !self.eat(";") {
                 let start = self.peek(0).offset as usize;
                 let statement = self.statement()?;
-                statements.push((self.place_as_of(statement)?, start..self.consumed_bytes()));
+                let statement = self.place_as_of(statement)?;
+                statements.push((self.place_into(statement)?, start..self.consumed_bytes()));
+                if let Some((crate::ast::Statement::Do(body), _)) = statements.last() {
+                    self.tables.extend(
+                        parse_plpgsql(body, "", &[("found", 0)], 1, &mut |bytes| self.budget.add_scratch(bytes))
+                            .into_iter()
+                            .flat_map(|code| code.tables),
+                    );
+                }
                 tables.push(mem::take(&mut self.tables));
                 if !self.at_end() {
                     return Err(self.unexpected());

@@ -6,6 +6,7 @@ mod deadlocks;
 mod held_locks;
 mod large_commit;
 mod locking;
+mod notifications;
 mod participant;
 mod previous;
 mod read_locks;
@@ -263,6 +264,11 @@ impl Transaction {
         self.fault.get() == Some(PrimaryFault::OutcomeUnknown)
     }
 
+    /// Whether an error has said something about the primary. The statement must then end with that error.
+    pub fn has_primary_fault(&self) -> bool {
+        self.fault.get().is_some()
+    }
+
     /// Takes what the errors since the last call have said about the primary.
     pub fn take_primary_fault(&self) -> Option<PrimaryFault> {
         self.fault.take()
@@ -450,7 +456,7 @@ impl Transaction {
 
 impl Drop for Transaction {
     fn drop(&mut self) {
-        self.end_attempt(true);
+        self.end_all_attempts();
         self.release_session_locks(|_| true);
         if std::thread::panicking() {
             self.end()

@@ -1,9 +1,9 @@
 //! The binary forms of values in PostgreSQL's protocol.
 
-use crate::array::{collect, multidimensional};
+use crate::array::{check_dimensions, shaped};
 use crate::numeric::{Rounding, SCALE_MAX};
 use crate::text::{char_from_byte, char_to_byte};
-use crate::{Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time};
+use crate::{Dimension, Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time};
 
 const NEGATIVE: u16 = 0x4000;
 const NAN: u16 = 0xc000;
@@ -29,6 +29,9 @@ impl Value {
             Value::Null => {}
             Value::Bool(truth) => out.push((*truth).into()),
             Value::Int(_) if ty.kind() == TypeKind::Enum => self.write_client_text(ty, env, out)?,
+            Value::Int(id) if ty == Type::TID && id >> 48 != 0 => {
+                return Err(Error::unsupported("the binary form of this tid").with_hint("Cast it to text."));
+            }
             Value::Int(integer) => {
                 out.extend_from_slice(&integer.to_be_bytes()[8 - ty.length().clamp(2, 8) as usize..])
             }
@@ -36,7 +39,9 @@ impl Value {
             Value::Float(float) => out.extend(float.to_be_bytes()),
             Value::Numeric(number) => write_numeric(number, out),
             Value::Text(text) if ty == Type::CHAR => out.push(char_to_byte(text)),
-            Value::Text(text) | Value::Padded(text) => out.extend_from_slice(&env.style().encoding.encode(text)?),
+            Value::Text(text) | Value::Padded(text) | Value::Folded(text) => {
+                out.extend_from_slice(&env.style().encoding.encode(text)?)
+            }
             Value::Bytes(bytes) => out.extend_from_slice(bytes),
             Value::Uuid(bytes) => out.extend(bytes),
             Value::Date(days) => out.extend(days.to_be_bytes()),
@@ -61,15 +66,11 @@ impl Value {
                 self.write_client_text(ty, env, out)?;
             }
             Value::Array(array) => {
-                let (element, length) = (ty.element().unwrap_or(ty), array.items.len() as i32);
-                let header = [
-                    length.min(1),
-                    array.items.iter().any(Value::is_null).into(),
-                    element.oid() as i32,
-                    length,
-                    array.lower,
-                ];
-                out.extend(header[..if length == 0 { 3 } else { 5 }].iter().flat_map(|word| word.to_be_bytes()));
+                let (element, dimensions) = (ty.element().unwrap_or(ty), array.dimensions());
+                let header =
+                    [dimensions.len() as i32, array.items.iter().any(Value::is_null).into(), element.oid() as i32];
+                let bounds = dimensions.iter().flat_map(|it| [it.length as i32, it.lower]);
+                out.extend(header.into_iter().chain(bounds).flat_map(i32::to_be_bytes));
                 array.items.iter().try_for_each(|item| item.write_with_length(element, env, out))?;
             }
             Value::Record(record) => {
@@ -157,7 +158,8 @@ impl<'a> Reader<'a> {
             Type::CHAR => char_from_byte(self.take::<1>()?[0]),
             Type::INT2 => (self.u16()? as i16).into(),
             Type::INT4 => self.i32()?.into(),
-            Type::INT8 => self.i64()?.into(),
+            Type::INT8 | Type::XID8 => self.i64()?.into(),
+            Type::TID => (i64::from(self.i32()? as u32) << 16 | i64::from(self.u16()?)).into(),
             Type::FLOAT4 => f64::from(f32::from_be_bytes(self.take()?)).into(),
             Type::FLOAT8 => f64::from_be_bytes(self.take()?).into(),
             Type::NUMERIC => self.numeric()?.into(),
@@ -182,6 +184,7 @@ impl<'a> Reader<'a> {
                 bail!(NAME_TOO_LONG, "identifier too long")
             }
             Type::RECORD => return Err(Error::unsupported("input of anonymous composite types")),
+            _ if ty.kind() == TypeKind::Composite => self.record(ty, env)?,
             _ if ty.is_reg() || matches!(ty, Type::OID | Type::XID) => (self.i32()? as u32).into(),
             _ => match ty.element() {
                 Some(element) if ty.is_array() => self.array(element, env)?,
@@ -218,21 +221,38 @@ impl<'a> Reader<'a> {
 
     fn array(&mut self, element: Type, env: &dyn Environment) -> Result<Value> {
         let (dimensions, flags, oid) = (self.i32()?, self.i32()?, self.i32()? as u32);
-        if oid != element.oid() && element.kind() != TypeKind::Enum {
+        if oid != element.oid() && oid < crate::FIRST_USER_OID {
             bail!(DATATYPE_MISMATCH, "binary data has array element type {oid} instead of expected {}", element.oid());
         }
-        let (length, lower) = match (dimensions, flags) {
-            (0, 0 | 1) => (0, 1),
-            (1, 0 | 1) => (self.i32()? as u32, self.i32()?),
-            (2.., _) => return Err(multidimensional()),
-            _ => return Err(invalid(element.array())),
-        };
-        let item = |_| match self.i32()? {
-            -1 => Ok(Value::Null),
-            length => {
-                Value::from_binary(self.0.split_off(..length as usize).ok_or_else(|| invalid(element))?, element, env)
+        if dimensions < 0 || !matches!(flags, 0 | 1) {
+            return Err(invalid(element.array()));
+        }
+        check_dimensions(dimensions as usize)?;
+        let bounds = (0..dimensions).map(|_| Ok(Dimension { length: self.i32()? as u32 as usize, lower: self.i32()? }));
+        let bounds: Vec<_> = bounds.collect::<Result<_>>()?;
+        let Some((first, inner)) = bounds.split_first() else { return Ok(Value::array(Vec::new())) };
+        let count = inner.iter().fold(first.length, |product, it| product.saturating_mul(it.length));
+        shaped(first.lower.into(), inner, (0..count).map(|_| self.with_length(element, env)))
+    }
+
+    fn record(&mut self, ty: Type, env: &dyn Environment) -> Result<Value> {
+        let (fields, count) = (env.fields(ty)?, self.i32()?);
+        if count as usize != fields.len() {
+            bail!(DATATYPE_MISMATCH, "wrong number of columns: {count}, expected {}", fields.len());
+        }
+        let values = fields.iter().map(|(_, ty)| match self.i32()? as u32 {
+            oid @ ..crate::FIRST_USER_OID if oid != ty.oid() => {
+                bail!(DATATYPE_MISMATCH, "binary data has type {oid} instead of expected {}", ty.oid())
             }
-        };
-        collect(lower.into(), (0..length).map(item))
+            _ => self.with_length(*ty, env),
+        });
+        Value::record(fields.clone(), values.collect::<Result<_>>()?)
+    }
+
+    fn with_length(&mut self, ty: Type, env: &dyn Environment) -> Result<Value> {
+        match self.i32()? {
+            -1 => Ok(Value::Null),
+            length => Value::from_binary(self.0.split_off(..length as usize).ok_or_else(|| invalid(ty))?, ty, env),
+        }
     }
 }

@@ -39,6 +39,8 @@ enum Method {
     ComparedDate,
     Other,
     ThroughText,
+    /// From `record` to a composite type.
+    Fields,
 }
 
 /// Each converts implicitly to those after it.
@@ -51,7 +53,7 @@ pub fn can_cast(from: Type, to: Type, context: Coercion) -> bool {
 
 fn rule(from: Type, to: Type) -> Option<(Coercion, Method)> {
     use Coercion::{Assignment, Explicit, Implicit};
-    use Method::{Number, Other, ThroughText, Time, Unchanged};
+    use Method::{Fields, Number, Other, ThroughText, Time, Unchanged};
     let rank = |ty| NUMBERS.iter().position(|number| *number == ty);
     let is_oid = |ty: Type| ty == Type::OID || ty.is_reg();
     Some(match (from, to) {
@@ -82,8 +84,15 @@ fn rule(from: Type, to: Type) -> Option<(Coercion, Method)> {
         _ if from.is_integer() && is_oid(to) => (Implicit, Other),
         (_, Type::INT8) if is_oid(from) => (Assignment, Unchanged),
         (_, Type::INT4) if is_oid(from) => (Assignment, Other),
+        (_, Type::RECORD) if from.is_row() => (Implicit, Unchanged),
+        (Type::RECORD, _) if to.is_row() => (Implicit, Fields),
+        (Type::CITEXT, Type::TEXT | Type::VARCHAR) => (Implicit, ThroughText),
+        (Type::BOOL | Type::INET, Type::CITEXT) => (Assignment, Other),
+        (_, Type::CITEXT) if from.is_string() => (Assignment, ThroughText),
+        (Type::XID8, Type::XID) => (Explicit, Other),
+        _ if to == Type::CITEXT => (Assignment, ThroughText),
         _ if to.is_string() => (Assignment, ThroughText),
-        _ if from.is_string() => (Explicit, ThroughText),
+        _ if from.is_string() || from == Type::CITEXT => (Explicit, ThroughText),
         _ => return None,
     })
 }
@@ -117,7 +126,7 @@ impl Cast {
     /// Stable if the result depends on settings or on the schema.
     pub fn volatility(&self) -> Volatility {
         let (from, to) = elements(self.from, self.to).unwrap_or((self.from, self.to));
-        let varies = |ty: Type| matches!(ty.category(), 'D' | 'T' | 'E' | 'A' | 'P') || ty.is_reg();
+        let varies = |ty: Type| matches!(ty.category(), 'D' | 'T' | 'E' | 'A' | 'P' | 'C') || ty.is_reg();
         let stable = match self.method {
             Method::ThroughText => varies(to) || (varies(from) && !matches!(from, Type::TIME | Type::TIMETZ)),
             Method::Time | Method::ComparedDate => {
@@ -141,6 +150,7 @@ impl Cast {
                 let nearest = if value > Value::Date(0) { i64::MAX - 1 } else { i64::MIN + 1 };
                 Ok(convert_time(value, from, to, env).unwrap_or(Value::Timestamp(nearest)))
             }
+            (Method::Fields, _) => convert_fields(&value, to, env),
             (Method::Other, _) => convert_other(value, from, to, env),
             (Method::ThroughText, _) => Value::from_text(&value.to_text(from, env)?, to, env),
         }
@@ -232,6 +242,17 @@ fn convert_time(value: Value, from: Type, to: Type, env: &dyn Environment) -> Re
         Type::TIMETZ => TimeTz { micros: local.rem_euclid(DAY), offset: zone(from).offset_at(instant) }.into(),
         _ => Value::Timestamp(zone(to).to_instant(local)?),
     })
+}
+
+fn convert_fields(value: &Value, to: Type, env: &dyn Environment) -> Result<Value> {
+    let (record, fields) = (value.as_record()?, env.fields(to)?);
+    let types = record.fields.iter().zip(fields.iter()).map(|(from, to)| (from.1, to.1));
+    if record.values.len() != fields.len() || !types.clone().all(|(from, to)| can_cast(from, to, Coercion::Assignment))
+    {
+        bail!(CANNOT_COERCE, "cannot cast type record to {}", to.display(env));
+    }
+    let values = record.values.iter().zip(types).map(|(value, (from, to))| value.clone().cast(from, to, env));
+    Value::record(fields.clone(), values.collect::<Result<_>>()?)
 }
 
 fn convert_other(value: Value, from: Type, to: Type, env: &dyn Environment) -> Result<Value> {

@@ -100,7 +100,7 @@ impl Collation {
 
     /// Whether a collation can change the order of the type's values.
     pub fn orders(ty: Type) -> bool {
-        Collation::applies_to(ty) || matches!(ty.base(), Type::RECORD | Type::JSONB)
+        Collation::applies_to(ty) || ty.base().is_row() || matches!(ty.base(), Type::JSONB | Type::CITEXT)
     }
 
     /// The collation of a column of this type that declares none.
@@ -186,9 +186,16 @@ impl Collation {
         let all = |values: &[Value]| values.iter().map(|value| self.sort_key(value)).collect();
         match value {
             Value::Text(text) => Value::Bytes(self.text_key(text).into()),
+            Value::Folded(text) => Value::Bytes(self.text_key(&String::from_iter(crate::value::folded(text))).into()),
             Value::Padded(text) => Value::Bytes(self.text_key(unpadded(text)).into()),
-            Value::Array(array) => Value::Array(Arc::new(Array { items: all(&array.items), lower: array.lower })),
-            Value::Record(record) => Value::Array(Arc::new(Array { items: all(&record.values), lower: 1 })),
+            Value::Array(array) => Value::Array(Arc::new(Array {
+                items: all(&array.items),
+                inner: array.inner.clone(),
+                lower: array.lower,
+            })),
+            Value::Record(record) => {
+                Value::Array(Arc::new(Array { items: all(&record.values), inner: Vec::new(), lower: 1 }))
+            }
             Value::Jsonb(json) => Value::Jsonb(Arc::new(self.json_key(json))),
             other => other.clone(),
         }

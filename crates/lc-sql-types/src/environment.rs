@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::{Encoding, Result, Type, Zone};
+use crate::{Encoding, Fields, Result, Type, Zone};
 
 /// The settings, clock, randomness and names of a running statement.
 pub trait Environment {
@@ -22,6 +22,11 @@ pub trait Environment {
     fn check_interrupt(&self) -> Result<()>;
     /// The labels of an enum, ordered by rank.
     fn enum_labels(&self, oid: u32) -> Result<Arc<[EnumLabel]>>;
+    /// The fields of a composite type.
+    fn fields(&self, ty: Type) -> Result<Fields> {
+        bail!(UNDEFINED_OBJECT, "type with OID {} does not exist", ty.oid())
+    }
+
     /// The input of the `reg*` type `ty`. `name` is as typed: it can be quoted and qualified, but is not a number.
     fn object_oid(&self, ty: Type, name: &str) -> Result<u32>;
     /// The output of the `reg*` type `ty`, quoted and qualified as needed. Not called for built-in types.
@@ -46,6 +51,8 @@ pub struct Style {
     pub extra_float_digits: i32,
     /// `DateStyle` contains `DMY`.
     pub day_first: bool,
+    /// `DateStyle` contains `YMD`.
+    pub year_first: bool,
     /// `IntervalStyle` is `iso_8601` instead of `postgres`.
     pub iso_intervals: bool,
     /// `bytea_output` is `escape` instead of `hex`.
@@ -59,6 +66,7 @@ impl Default for Style {
         Style {
             extra_float_digits: 1,
             day_first: false,
+            year_first: false,
             iso_intervals: false,
             escape_bytea: false,
             encoding: Encoding::UTF8,

@@ -47,6 +47,8 @@ pub struct ErrorFields {
     pub column: Option<String>,
     /// The violated constraint.
     pub constraint: Option<String>,
+    /// The type concerned.
+    pub data_type: Option<String>,
     /// The name of PostgreSQL's function that reports this error, where drivers look for it.
     pub routine: Option<&'static str>,
 }
@@ -66,6 +68,7 @@ impl Error {
             table: None,
             column: None,
             constraint: None,
+            data_type: None,
             routine: None,
         }))
     }
@@ -92,6 +95,13 @@ impl Error {
         self
     }
 
+    /// The size of its texts.
+    pub fn text_bytes(&self) -> usize {
+        let parts =
+            [&self.detail, &self.hint, &self.context, &self.schema, &self.table, &self.column, &self.constraint];
+        self.message.len() + parts.into_iter().chain([&self.data_type]).flatten().map(String::len).sum::<usize>()
+    }
+
     /// Sets [`ErrorFields::detail`].
     pub fn with_detail(mut self, detail: impl Into<String>) -> Error {
         self.detail = Some(detail.into());
@@ -107,6 +117,17 @@ impl Error {
     /// Sets [`ErrorFields::context`].
     pub fn with_context(mut self, context: impl Into<String>) -> Error {
         self.context = Some(context.into());
+        self
+    }
+
+    /// Adds a line to [`ErrorFields::context`], for a caller of the code that has failed.
+    pub fn called_from(mut self, caller: impl fmt::Display) -> Error {
+        const CONTEXT_BYTES_MAX: usize = 64 << 10;
+        self.context = Some(match self.context.take() {
+            Some(inner) if inner.len() > CONTEXT_BYTES_MAX => inner,
+            Some(inner) => format!("{inner}\n{caller}"),
+            None => caller.to_string(),
+        });
         self
     }
 
@@ -158,25 +179,48 @@ impl fmt::Display for Error {
 impl std::error::Error for Error {}
 
 /// A SQLSTATE. The constants have PostgreSQL's condition names.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub struct SqlState(&'static str);
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+pub struct SqlState([u8; 5]);
 
 impl SqlState {
     /// The five characters.
-    pub fn code(self) -> &'static str {
-        self.0
+    pub fn code(&self) -> &str {
+        std::str::from_utf8(&self.0).unwrap_or_default()
+    }
+
+    /// The code, unless it is a warning or stored code has invented it.
+    pub fn known_code(self) -> Option<&'static str> {
+        include_str!("conditions.txt").lines().filter_map(|line| line.get(..5)).find(|code| *code == self.code())
+    }
+
+    /// The state with this code, which stored code may invent: five digits or capital letters.
+    pub fn from_code(code: &str) -> Option<SqlState> {
+        let is_valid = code.bytes().all(|byte| byte.is_ascii_digit() || byte.is_ascii_uppercase());
+        code.as_bytes().try_into().ok().filter(|_| is_valid).map(SqlState)
+    }
+
+    /// The states that PL/pgSQL knows by this name.
+    pub fn named(name: &str) -> impl Iterator<Item = SqlState> {
+        let conditions = include_str!("conditions.txt").lines().filter_map(|line| line.split_once(' '));
+        conditions.filter(move |(_, known)| *known == name).filter_map(|(code, _)| SqlState::from_code(code))
+    }
+
+    /// Whether this is the other state, or the name of its class.
+    pub fn covers(self, other: SqlState) -> bool {
+        self == other || self.0[2..] == *b"000" && self.0[..2] == other.0[..2]
+    }
+}
+
+impl fmt::Debug for SqlState {
+    fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
+        f.write_str(self.code())
     }
 }
 
 macro_rules! states {
     ($($code:literal $name:ident)+) => {
         impl SqlState {
-            $(#[doc = $code] pub const $name: SqlState = SqlState($code);)+
-
-            /// The state with these five characters.
-            pub fn from_code(code: &str) -> Option<SqlState> {
-                [$($code),+].into_iter().find(|it| *it == code).map(SqlState)
-            }
+            $(#[doc = $code] pub const $name: SqlState = SqlState(*$code.as_bytes().first_chunk().unwrap());)+
         }
     };
 }
@@ -193,11 +237,14 @@ states! {
     "08P01" PROTOCOL_VIOLATION
     "0A000" FEATURE_NOT_SUPPORTED
     "0LP01" INVALID_GRANT_OPERATION
+    "0Z002" STACKED_DIAGNOSTICS_ACCESSED_WITHOUT_ACTIVE_HANDLER
+    "20000" CASE_NOT_FOUND
     "21000" CARDINALITY_VIOLATION
     "22000" DATA_EXCEPTION
     "22001" STRING_DATA_RIGHT_TRUNCATION
     "22003" NUMERIC_VALUE_OUT_OF_RANGE
     "22004" NULL_VALUE_NOT_ALLOWED
+    "22005" ERROR_IN_ASSIGNMENT
     "22007" INVALID_DATETIME_FORMAT
     "22008" DATETIME_FIELD_OVERFLOW
     "22009" INVALID_TIME_ZONE_DISPLACEMENT_VALUE
@@ -240,7 +287,10 @@ states! {
     "28000" INVALID_AUTHORIZATION_SPECIFICATION
     "28P01" INVALID_PASSWORD
     "2BP01" DEPENDENT_OBJECTS_STILL_EXIST
+    "2D000" INVALID_TRANSACTION_TERMINATION
+    "2F005" FUNCTION_EXECUTED_NO_RETURN_STATEMENT
     "34000" INVALID_CURSOR_NAME
+    "39000" EXTERNAL_ROUTINE_INVOCATION_EXCEPTION
     "3B001" INVALID_SAVEPOINT_SPECIFICATION
     "3D000" INVALID_CATALOG_NAME
     "3F000" INVALID_SCHEMA_NAME
@@ -258,6 +308,7 @@ states! {
     "42704" UNDEFINED_OBJECT
     "42710" DUPLICATE_OBJECT
     "42712" DUPLICATE_ALIAS
+    "42723" DUPLICATE_FUNCTION
     "42725" AMBIGUOUS_FUNCTION
     "42803" GROUPING_ERROR
     "42804" DATATYPE_MISMATCH
@@ -278,6 +329,7 @@ states! {
     "42P09" AMBIGUOUS_ALIAS
     "42P10" INVALID_COLUMN_REFERENCE
     "42P11" INVALID_CURSOR_DEFINITION
+    "42P13" INVALID_FUNCTION_DEFINITION
     "42P16" INVALID_TABLE_DEFINITION
     "42P17" INVALID_OBJECT_DEFINITION
     "42P18" INDETERMINATE_DATATYPE
@@ -285,6 +337,7 @@ states! {
     "42P20" WINDOWING_ERROR
     "42P21" COLLATION_MISMATCH
     "42P22" INDETERMINATE_COLLATION
+    "44000" WITH_CHECK_OPTION_VIOLATION
     "53000" INSUFFICIENT_RESOURCES
     "53100" DISK_FULL
     "53200" OUT_OF_MEMORY
@@ -307,6 +360,10 @@ states! {
     "58000" SYSTEM_ERROR
     "58030" IO_ERROR
     "72000" SNAPSHOT_TOO_OLD
+    "P0001" RAISE_EXCEPTION
+    "P0002" NO_DATA_FOUND
+    "P0003" TOO_MANY_ROWS
+    "P0004" ASSERT_FAILURE
     "XX000" INTERNAL_ERROR
     "XX001" DATA_CORRUPTED
     "XX002" INDEX_CORRUPTED

@@ -5,7 +5,9 @@
 mod aggregates;
 mod arrays;
 mod bytes;
+mod citext;
 pub(crate) mod comparisons;
+mod crypto;
 mod dates;
 mod degrees;
 mod inspection;
@@ -17,6 +19,7 @@ pub(crate) mod number_template;
 mod series;
 mod statistics;
 pub(crate) mod strings;
+mod uuids;
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -36,6 +39,8 @@ pub struct Function {
     pub volatility: Volatility,
     /// Its code.
     pub body: Body,
+    /// The extension without which it has no name.
+    pub extension: Option<&'static str>,
 }
 
 /// When equal arguments give equal results.
@@ -254,14 +259,17 @@ static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
         strings::TABLE,
     ];
     let (mut registry, mut oid) = (Registry::default(), FIRST_OID);
-    for &Definition { names, signatures, over, strict, volatility, body } in tables.into_iter().flatten() {
+    let extensions = [("citext", citext::TABLE), ("pgcrypto", crypto::TABLE), ("uuid-ossp", uuids::TABLE)];
+    let all = tables.map(|table| (None, table)).into_iter().chain(extensions.map(|(name, table)| (Some(name), table)));
+    let all = all.flat_map(|(extension, table)| table.iter().map(move |definition| (extension, definition)));
+    for (extension, &Definition { names, signatures, over, strict, volatility, body }) in all {
         for name in names.split(' ') {
             let map =
                 if name.contains(char::is_alphabetic) { &mut registry.functions } else { &mut registry.operators };
             for text in signatures.split(';') {
                 for variable in if text.contains('$') { over } else { "" }.split(' ') {
                     let signature = Signature { name, ..Signature::parse_for(text, variable) };
-                    map.entry(name).or_default().push(Function { oid, signature, strict, volatility, body });
+                    map.entry(name).or_default().push(Function { oid, signature, strict, volatility, body, extension });
                     oid += 1;
                 }
             }

@@ -2,7 +2,7 @@
 
 use std::cmp::Ordering;
 
-use crate::value::{sortable_float, unpadded};
+use crate::value::{folded, sortable_float, unpadded};
 use crate::{Json, Numeric, Value};
 
 const NULL_FIRST: u8 = 0x00;
@@ -11,6 +11,8 @@ const NULL_LAST: u8 = 0xfe;
 const PRESENT: u8 = 0x40;
 /// Ends strings, digits, arrays and records, and sorts before any continuation.
 const END: u8 = 0x00;
+/// Starts each inner dimension of an array, and sorts after any integer.
+const DIMENSION: u8 = 0xf0;
 
 /// The direction of one column. The default is `ASC NULLS LAST`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -60,6 +62,7 @@ fn put_value(value: &Value, out: &mut Vec<u8>) {
         Value::Numeric(number) => put_numeric(number, out),
         Value::Text(text) => put_string(text.as_bytes(), out),
         Value::Padded(text) => put_string(unpadded(text).as_bytes(), out),
+        Value::Folded(text) => put_string(String::from_iter(folded(text)).as_bytes(), out),
         Value::Bytes(bytes) => put_string(bytes, out),
         Value::Uuid(bytes) => out.extend([PRESENT].iter().chain(bytes)),
         Value::Inet(inet) => {
@@ -69,6 +72,10 @@ fn put_value(value: &Value, out: &mut Vec<u8>) {
         Value::Jsonb(json) => put_json(json, out),
         Value::Array(array) => {
             put_list(&array.items, out);
+            for dimension in &array.inner {
+                out.push(DIMENSION);
+                [dimension.length as i64, dimension.lower.into()].into_iter().for_each(|it| put_integer(it, out));
+            }
             put_integer(array.lower, out);
         }
         Value::Record(record) => put_list(&record.values, out),

@@ -32,6 +32,7 @@ mod types;
 mod typmod;
 mod value;
 
+pub use array::{Array, Dimension};
 pub use cast::{Cast, Coercion, can_cast};
 pub use collation::{Collation, Letters};
 pub use encoding::Encoding;
@@ -57,4 +58,4 @@ pub use time::TimeTz;
 pub use time::interval::Interval;
 pub use time::zone::Zone;
 pub use types::{FIRST_USER_OID, Type, TypeKind};
-pub use value::{Array, Record, VALUE_BYTES_MAX, Value};
+pub use value::{Fields, Record, VALUE_BYTES_MAX, Value};

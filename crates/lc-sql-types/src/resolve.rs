@@ -71,11 +71,13 @@ impl Signature {
         read().unwrap_or_else(|| panic!("malformed signature: {text}"))
     }
 
-    fn takes(&self, count: usize) -> bool {
+    /// Whether a call can have this many arguments.
+    pub fn takes(&self, count: usize) -> bool {
         count + self.optional >= self.args.len() && (self.variadic || count <= self.args.len())
     }
 
-    fn parameter(&self, index: usize) -> Type {
+    /// The type of the argument at this position.
+    pub fn parameter(&self, index: usize) -> Type {
         self.args[index.min(self.args.len() - 1)]
     }
 
@@ -116,7 +118,9 @@ impl Signature {
         let actual = |(declared, given): (Type, Type)| match declared {
             Type::ANY => Ok(given),
             Type::ANYELEMENT | Type::ANYNONARRAY | Type::ANYENUM => element(),
-            Type::ANYARRAY if element()?.is_array() => Err(crate::array::multidimensional()),
+            Type::ANYARRAY if element()?.is_array() => {
+                bail!(UNDEFINED_OBJECT, "could not find array type for data type {}", element()?)
+            }
             Type::ANYARRAY => element().map(Type::array),
             Type::ANYCOMPATIBLE => Ok(common),
             Type::ANYCOMPATIBLEARRAY => Ok(common.array()),

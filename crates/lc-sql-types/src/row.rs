@@ -6,7 +6,7 @@ use bigdecimal::num_bigint::BigInt;
 
 use crate::numeric::{Form, SCALE_MAX};
 use crate::value::DEPTH_MAX;
-use crate::{Error, Inet, Interval, Json, Numeric, Result, TimeTz, Type, Value, time};
+use crate::{Dimension, Error, Inet, Interval, Json, Numeric, Result, TimeTz, Type, Value, time};
 
 const VERSION: u8 = 1;
 
@@ -33,6 +33,9 @@ const INET: u8 = 0x37;
 const JSONB: u8 = 0x38;
 const ARRAY: u8 = 0x39;
 const RECORD: u8 = 0x3a;
+// These need format level 15.
+const MATRIX: u8 = 0x3b;
+const FOLDED: u8 = 0x3c;
 
 pub(crate) fn tag(value: &Value) -> u8 {
     match value {
@@ -53,7 +56,9 @@ pub(crate) fn tag(value: &Value) -> u8 {
         Value::Interval(_) => INTERVAL,
         Value::Inet(_) => INET,
         Value::Jsonb(_) => JSONB,
-        Value::Array(_) => ARRAY,
+        Value::Array(array) if array.inner.is_empty() => ARRAY,
+        Value::Array(_) => MATRIX,
+        Value::Folded(_) => FOLDED,
         Value::Record(_) => RECORD,
     }
 }
@@ -95,7 +100,7 @@ pub fn encode_value(value: &Value, out: &mut Vec<u8>) {
         Value::Date(days) => put_signed((*days).into(), out),
         Value::Float(float) => out.extend(float.to_le_bytes()),
         Value::Time(micros) | Value::Timestamp(micros) => out.extend(micros.to_le_bytes()),
-        Value::Text(text) | Value::Padded(text) => put_bytes(text.as_bytes(), out),
+        Value::Text(text) | Value::Padded(text) | Value::Folded(text) => put_bytes(text.as_bytes(), out),
         Value::Bytes(bytes) => put_bytes(bytes, out),
         Value::Uuid(bytes) => put_bytes(bytes, out),
         Value::Numeric(number) => put_sized(out, |out| put_numeric(number, out)),
@@ -107,12 +112,18 @@ pub fn encode_value(value: &Value, out: &mut Vec<u8>) {
         Value::Jsonb(json) => put_sized(out, |out| put_json(json, out)),
         Value::Array(array) => put_sized(out, |out| {
             put_signed(array.lower.into(), out);
+            if !array.inner.is_empty() {
+                put_unsigned(array.inner.len() as u64, out);
+            }
+            for dimension in &array.inner {
+                [dimension.length as i64, dimension.lower.into()].into_iter().for_each(|it| put_signed(it, out));
+            }
             array.items.iter().for_each(|item| encode_value(item, out));
         }),
         Value::Record(record) => put_sized(out, |out| {
             for ((name, ty), value) in record.fields.iter().zip(&record.values) {
                 put_bytes(name.as_bytes(), out);
-                put_unsigned(u64::from(ty.base().oid()) << 1 | u64::from(ty.is_array()), out);
+                put_unsigned(u64::from(ty.code()) << 1 | u64::from(ty.is_array()), out);
                 encode_value(value, out);
             }
         }),
@@ -287,20 +298,25 @@ impl<'a> Reader<'a> {
             INTERVAL => Interval { months: self.signed()?, days: self.signed()?, micros: self.signed()? }.into(),
             INET => self.byte().and_then(|prefix| Inet::new(self.0, prefix))?.into(),
             JSONB => self.json(0)?.into(),
-            ARRAY => {
+            FOLDED => Value::Folded(std::str::from_utf8(self.0).ok()?.into()),
+            ARRAY | MATRIX => {
                 let (lower, mut items) = (self.signed()?, Vec::new());
+                let count = if tag == MATRIX { self.unsigned()? } else { 0 };
+                let inner = (0..count).map(|_| Some(Dimension { length: self.signed()?, lower: self.signed()? }));
+                let inner: Vec<_> = inner.collect::<Option<_>>()?;
                 while !self.0.is_empty() {
                     items.push(self.value(depth + 1)?);
                 }
-                Value::array_from(lower, items)
+                match tag {
+                    ARRAY => Value::array_from(lower, items),
+                    _ => crate::array::shaped(lower.into(), &inner, items.into_iter().map(Ok)).ok()?,
+                }
             }
             RECORD => {
                 let (mut fields, mut values) = (Vec::new(), Vec::new());
                 while !self.0.is_empty() {
                     let (name, code) = (self.text()?, self.unsigned()?);
-                    let oid = u32::try_from(code >> 1).ok()?;
-                    let base = Type::from_oid(oid).unwrap_or(Type::enumeration(oid));
-                    fields.push((name.to_owned(), if code & 1 == 1 { base.array() } else { base }));
+                    fields.push((name.to_owned(), Type::from_code(u32::try_from(code >> 1).ok()?, code & 1 == 1)?));
                     values.push(self.value(depth + 1)?);
                 }
                 Value::record(fields.into(), values).ok()?

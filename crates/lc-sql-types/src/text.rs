@@ -67,7 +67,10 @@ impl Value {
     /// Reads the text form.
     pub fn from_text(text: &str, ty: Type, env: &dyn Environment) -> Result<Value> {
         Ok(match ty {
-            Type::TEXT | Type::VARCHAR | Type::UNKNOWN | Type::ACLITEM => text.into(),
+            Type::TEXT | Type::VARCHAR | Type::UNKNOWN | Type::ACLITEM | Type::REFCURSOR | Type::CSTRING => text.into(),
+            Type::CITEXT => Value::Folded(text.into()),
+            Type::XID8 => parse_integer(text, Type::INT8)?.into(),
+            Type::TID => parse_tid(text).ok_or_else(|| invalid_input(ty, text))?.into(),
             Type::PG_NODE_TREE => return Err(Error::unsupported("a value of type pg_node_tree")),
             Type::INT2 | Type::INT4 | Type::INT8 | Type::OID | Type::XID => parse_integer(text, ty)?.into(),
             Type::BPCHAR => Value::Padded(text.into()),
@@ -91,6 +94,7 @@ impl Value {
                 crate::array::collect(0, text.split_whitespace().map(|item| Value::from_text(item, element, env)))?
             }
             _ if ty.is_array() => containers::parse_array(text, ty.base(), env)?,
+            _ if ty.kind() == TypeKind::Composite => containers::parse_record(text, ty, env)?,
             _ if ty.kind() == TypeKind::Enum => match env
                 .enum_labels(ty.oid())?
                 .iter()
@@ -121,7 +125,7 @@ impl Value {
     /// Appends the text form.
     pub fn write_text(&self, ty: Type, env: &dyn Environment, out: &mut Vec<u8>) -> Result<()> {
         match self {
-            Value::Text(text) | Value::Padded(text) => out.extend_from_slice(text.as_bytes()),
+            Value::Text(text) | Value::Padded(text) | Value::Folded(text) => out.extend_from_slice(text.as_bytes()),
             // Writing to a vector cannot fail.
             Value::Int(integer) if ty.is_integer() => drop(write!(out, "{integer}")),
             _ => out.extend_from_slice(self.to_text(ty, env)?.as_bytes()),
@@ -142,9 +146,14 @@ impl Value {
                 .label
                 .clone()
             }
+            Value::Int(id) if ty == Type::TID => format!("({},{})", id.cast_unsigned() >> 16, id & 0xffff),
             Value::Int(0) if ty.is_reg() => "-".to_owned(),
             Value::Int(oid) if ty.is_reg() => {
-                match (ty == Type::REGTYPE).then(|| Type::from_oid(*oid as u32)).flatten() {
+                match (ty == Type::REGTYPE)
+                    .then(|| Type::from_oid(*oid as u32))
+                    .flatten()
+                    .filter(|ty| ty.extension().is_none())
+                {
                     Some(built_in) => built_in.to_string(),
                     None => env.object_name(ty, *oid as u32)?.unwrap_or_else(|| oid.to_string()),
                 }
@@ -152,7 +161,7 @@ impl Value {
             Value::Int(integer) => integer.to_string(),
             Value::Float(float) => float_text(*float, ty, env.style().extra_float_digits),
             Value::Numeric(number) => number.to_string(),
-            Value::Text(text) | Value::Padded(text) => (**text).to_owned(),
+            Value::Text(text) | Value::Padded(text) | Value::Folded(text) => (**text).to_owned(),
             Value::Bytes(bytes) if env.style().escape_bytea => bytea::escape(bytes, 32..127)?,
             Value::Bytes(bytes) => format!("\\x{}", bytea::to_hex(bytes)?),
             Value::Uuid(bytes) => {
@@ -184,6 +193,13 @@ fn parse_integer(text: &str, ty: Type) -> Result<i64> {
         parsed => parsed.ok().filter(|integer| crate::cast::fits(*integer, ty)),
     };
     integer.ok_or_else(|| error!(NUMERIC_VALUE_OUT_OF_RANGE, "value \"{text}\" is out of range for type {ty}"))
+}
+
+/// A `tid` is a row's id. Its low 16 bits are written as the second number.
+fn parse_tid(text: &str) -> Option<i64> {
+    let (high, low) = trimmed(text).strip_prefix('(')?.strip_suffix(')')?.split_once(',')?;
+    let high = high.parse::<u64>().ok().filter(|high| high >> 48 == 0)?;
+    Some((high << 16 | u64::from(low.parse::<u16>().ok()?)).cast_signed())
 }
 
 fn parse_float(text: &str, ty: Type) -> Result<f64> {

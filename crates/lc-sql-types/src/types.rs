@@ -7,10 +7,15 @@ use crate::Environment;
 /// The lowest oid of an object that a user creates.
 pub const FIRST_USER_OID: u32 = 16384;
 
+const COMPOSITE: u32 = 1 << 31;
+const DOMAIN: u32 = 1 << 30;
+/// Added to the oid of a composite type or domain, it gives that of the array.
+const ARRAY_OF: u32 = 1 << 30;
+
 /// A type, without its modifier. The constants can be used as patterns.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Type {
-    /// The type's oid; for an array, that of its elements.
+    /// The type's oid; for an array, that of its elements. The top bits mark composite types and domains.
     base: u32,
     array: bool,
 }
@@ -22,6 +27,10 @@ pub enum TypeKind {
     BuiltIn,
     /// A user's enum.
     Enum,
+    /// The row of a table or view, or a type from `CREATE TYPE … AS (…)`.
+    Composite,
+    /// Only declarations have it. An expression has the type on which the domain is based.
+    Domain,
     /// An array of a type of another kind.
     Array,
 }
@@ -47,6 +56,7 @@ macro_rules! types {
                     $($oid => {
                         &Facts { array_oid: $array, name: $name, sql_name: $sql, length: $length, category: $category }
                     })+
+                    COMPOSITE.. => &Facts { array_oid: 0, name: "record", sql_name: "record", length: -1, category: 'C' },
                     _ => &Facts { array_oid: 0, name: "enum", sql_name: "enum", length: 4, category: 'E' },
                 }
             }
@@ -66,6 +76,7 @@ types! {
     REGPROC 24 1008 "regproc" "regproc" 4 'N';
     TEXT 25 1009 "text" "text" -1 'S';
     OID 26 1028 "oid" "oid" 4 'N';
+    TID 27 1010 "tid" "tid" 6 'U';
     XID 28 1011 "xid" "xid" 4 'U';
     OIDVECTOR 30 1013 "oidvector" "oidvector" -1 'A';
     JSON 114 199 "json" "json" -1 'U';
@@ -85,15 +96,19 @@ types! {
     INTERVAL 1186 1187 "interval" "interval" 16 'T';
     TIMETZ 1266 1270 "timetz" "time with time zone" 12 'D';
     NUMERIC 1700 1231 "numeric" "numeric" -1 'N';
+    REFCURSOR 1790 2201 "refcursor" "refcursor" -1 'U';
     REGPROCEDURE 2202 2207 "regprocedure" "regprocedure" 4 'N';
     REGOPER 2203 2208 "regoper" "regoper" 4 'N';
     REGOPERATOR 2204 2209 "regoperator" "regoperator" 4 'N';
     REGCLASS 2205 2210 "regclass" "regclass" 4 'N';
     REGTYPE 2206 2211 "regtype" "regtype" 4 'N';
     RECORD 2249 2287 "record" "record" -1 'P';
+    CSTRING 2275 1263 "cstring" "cstring" -2 'P';
     ANY 2276 0 "any" "\"any\"" 4 'P';
     ANYARRAY 2277 0 "anyarray" "anyarray" -1 'P';
     VOID 2278 0 "void" "void" 4 'P';
+    TRIGGER 2279 0 "trigger" "trigger" 4 'P';
+    INTERNAL 2281 0 "internal" "internal" 8 'P';
     ANYELEMENT 2283 0 "anyelement" "anyelement" 4 'P';
     ANYNONARRAY 2776 0 "anynonarray" "anynonarray" 4 'P';
     UUID 2950 2951 "uuid" "uuid" 16 'U';
@@ -102,14 +117,57 @@ types! {
     REGNAMESPACE 4089 4090 "regnamespace" "regnamespace" 4 'N';
     REGROLE 4096 4097 "regrole" "regrole" 4 'N';
     REGCOLLATION 4191 4192 "regcollation" "regcollation" 4 'N';
+    XID8 5069 271 "xid8" "xid8" 8 'U';
     ANYCOMPATIBLE 5077 0 "anycompatible" "anycompatible" 4 'P';
     ANYCOMPATIBLEARRAY 5078 0 "anycompatiblearray" "anycompatiblearray" -1 'P';
+    CITEXT 15000 15001 "citext" "citext" -1 'S';
 }
 
 impl Type {
     /// A user's enum. Its array type has the next oid.
     pub const fn enumeration(oid: u32) -> Type {
         Type { base: oid, array: false }
+    }
+
+    /// The type of the rows of the relation with this oid.
+    pub const fn composite(oid: u32) -> Type {
+        Type { base: oid | COMPOSITE, array: false }
+    }
+
+    /// A user's domain.
+    pub const fn domain(oid: u32) -> Type {
+        Type { base: oid | DOMAIN, array: false }
+    }
+
+    /// The number under which the type, or that of an array's elements, is stored.
+    pub fn code(self) -> u32 {
+        self.base
+    }
+
+    /// The reverse of [`Type::code`] and [`Type::is_array`].
+    pub fn from_code(base: u32, array: bool) -> Option<Type> {
+        let ty = if base < FIRST_USER_OID { Type::from_oid(base)? } else { Type { base, array: false } };
+        Some(if array { ty.array() } else { ty })
+    }
+
+    /// The oid of the user's object that defines the type, or the elements of an array.
+    pub fn definition(self) -> Option<u32> {
+        (self.base >= FIRST_USER_OID).then_some(self.base & !(COMPOSITE | DOMAIN))
+    }
+
+    /// The same kind of type, defined by another object.
+    pub fn with_definition(self, oid: u32) -> Type {
+        Type { base: oid | self.base & (COMPOSITE | DOMAIN), ..self }
+    }
+
+    /// The objects that may define the type with this oid.
+    pub fn definitions_of(oid: u32) -> [u32; 2] {
+        [oid & !ARRAY_OF, oid.wrapping_sub(1)]
+    }
+
+    /// The extension without which a built-in type has no name.
+    pub fn extension(self) -> Option<&'static str> {
+        (self.base() == Type::CITEXT).then_some("citext")
     }
 
     /// The array of this type. As in PostgreSQL, the array of an array is the same type.
@@ -131,7 +189,8 @@ impl Type {
     /// The oid, or 0 for the array of a type that has none.
     pub fn oid(self) -> u32 {
         match self.array {
-            false => self.base,
+            false => self.base & !(COMPOSITE | DOMAIN),
+            true if self.base >= DOMAIN => self.base().oid() | ARRAY_OF,
             true if self.base >= FIRST_USER_OID => self.base.wrapping_add(1),
             true => self.facts().array_oid,
         }
@@ -142,9 +201,9 @@ impl Type {
         self.facts().name
     }
 
-    /// The name in messages. Unlike `Display`, this knows the names of enums.
+    /// The name in messages. Unlike `Display`, this knows the names of users' types.
     pub fn display(self, env: &dyn Environment) -> String {
-        let name = if self.base >= FIRST_USER_OID { env.object_name(Type::REGTYPE, self.base) } else { Ok(None) };
+        let name = self.definition().map_or(Ok(None), |oid| env.object_name(Type::REGTYPE, oid));
         name.ok().flatten().map_or_else(|| self.to_string(), |name| name + if self.array { "[]" } else { "" })
     }
 
@@ -189,9 +248,21 @@ impl Type {
     pub fn kind(self) -> TypeKind {
         match self {
             Type { array: true, .. } => TypeKind::Array,
+            Type { base: COMPOSITE.., .. } => TypeKind::Composite,
+            Type { base: DOMAIN.., .. } => TypeKind::Domain,
             Type { base: FIRST_USER_OID.., .. } => TypeKind::Enum,
             _ => TypeKind::BuiltIn,
         }
+    }
+
+    /// True for `record` and for composite types.
+    pub fn is_row(self) -> bool {
+        self == Type::RECORD || self.kind() == TypeKind::Composite
+    }
+
+    /// True for the types that stand for those of a call's arguments.
+    pub fn is_polymorphic(self) -> bool {
+        self != Type::ANY && self.name().starts_with("any")
     }
 
     /// True for `int2`, `int4` and `int8`.
@@ -216,7 +287,7 @@ impl Type {
 
     /// True if values can be sorted, grouped and indexed.
     pub fn is_ordered(self) -> bool {
-        !matches!(self.base(), Type::JSON | Type::VOID | Type::XID | Type::ACLITEM)
+        !matches!(self.base(), Type::JSON | Type::VOID | Type::XID | Type::ACLITEM | Type::REFCURSOR)
     }
 }
 

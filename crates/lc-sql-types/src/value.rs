@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 use std::hash::{Hash, Hasher};
 use std::sync::Arc;
 
-use crate::{Error, Inet, Interval, Json, Numeric, Result, TimeTz, Type};
+use crate::{Array, Error, Inet, Interval, Json, Numeric, Result, TimeTz, Type};
 
 /// The most memory that a function may give to one value.
 pub const VALUE_BYTES_MAX: usize = 64 << 20;
@@ -33,6 +33,8 @@ pub enum Value {
     Text(Arc<str>),
     /// `bpchar`, whose trailing spaces are ignored by comparisons.
     Padded(Arc<str>),
+    /// `citext`, which is compared in lower case.
+    Folded(Arc<str>),
     /// `bytea`.
     Bytes(Arc<[u8]>),
     /// `uuid`.
@@ -53,26 +55,20 @@ pub enum Value {
     Jsonb(Arc<Json>),
     /// An array, `int2vector` or `oidvector`.
     Array(Arc<Array>),
-    /// An anonymous record, or a whole row.
+    /// An anonymous record, or a value of a composite type.
     Record(Arc<Record>),
 }
 
 const _: () = assert!(size_of::<Result<Value>>() == 24);
 
-/// An array of one dimension.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Array {
-    /// The elements.
-    pub items: Vec<Value>,
-    /// The subscript of the first element.
-    pub lower: i32,
-}
+/// The names and types of a record's values.
+pub type Fields = Arc<[(String, Type)]>;
 
 /// A record. It carries the names and types of its fields, because [`Type::RECORD`] does not.
 #[derive(Clone, Debug)]
 pub struct Record {
     /// The name and type of each value.
-    pub fields: Arc<[(String, Type)]>,
+    pub fields: Fields,
     /// The values.
     pub values: Vec<Value>,
     depth: usize,
@@ -99,7 +95,7 @@ accessors! {
     as_int -> i64: Value::Int(x) => *x;
     as_float -> f64: Value::Float(x) => *x;
     as_numeric -> &Numeric: Value::Numeric(x) => x;
-    as_str -> &str: Value::Text(x) | Value::Padded(x) => x;
+    as_str -> &str: Value::Text(x) | Value::Padded(x) | Value::Folded(x) => x;
     as_bytes -> &[u8]: Value::Bytes(x) => x;
     as_date -> i32: Value::Date(x) => *x;
     as_micros -> i64: Value::Time(x) | Value::Timestamp(x) => *x;
@@ -145,11 +141,11 @@ impl Value {
 
     /// An array whose subscripts start at `lower`: 0 for `int2vector` and `oidvector`.
     pub fn array_from(lower: i32, items: Vec<Value>) -> Value {
-        Value::Array(Arc::new(Array { lower: if items.is_empty() { 1 } else { lower }, items }))
+        Value::Array(Arc::new(Array { lower: if items.is_empty() { 1 } else { lower }, items, inner: Vec::new() }))
     }
 
     /// A record. Fails if it is too large or too deep, which a recursive query can cause.
-    pub fn record(fields: Arc<[(String, Type)]>, values: Vec<Value>) -> Result<Value> {
+    pub fn record(fields: Fields, values: Vec<Value>) -> Result<Value> {
         let depth = 1 + values.iter().map(Value::record_depth).max().unwrap_or(0);
         let heap_bytes = values.iter().map(Value::memory_bytes).sum();
         check_depth(depth)?;
@@ -187,7 +183,7 @@ impl Value {
     pub fn memory_bytes(&self) -> usize {
         const ALLOCATION: usize = 16;
         let heap = match self {
-            Value::Text(text) | Value::Padded(text) => ALLOCATION + text.len(),
+            Value::Text(text) | Value::Padded(text) | Value::Folded(text) => ALLOCATION + text.len(),
             Value::Bytes(bytes) => ALLOCATION + bytes.len(),
             Value::Numeric(number) => number.heap_bytes(),
             Value::Jsonb(json) => ALLOCATION + json.memory_bytes(),
@@ -207,6 +203,7 @@ impl Value {
             (Value::Float(a), Value::Float(b)) => sortable_float(*a).cmp(&sortable_float(*b)),
             (Value::Numeric(a), Value::Numeric(b)) => a.cmp(b),
             (Value::Padded(a), Value::Padded(b)) => unpadded(a).cmp(unpadded(b)),
+            (Value::Folded(a), Value::Folded(b)) => folded(a).cmp(folded(b)),
             (Value::Bytes(a), Value::Bytes(b)) => a.cmp(b),
             (Value::Uuid(a), Value::Uuid(b)) => a.cmp(b),
             (Value::Date(a), Value::Date(b)) => a.cmp(b),
@@ -225,6 +222,11 @@ impl Value {
 
 pub(crate) fn unpadded(text: &str) -> &str {
     text.trim_end_matches(' ')
+}
+
+/// The characters by which a `citext` is compared.
+pub(crate) fn folded(text: &str) -> impl Iterator<Item = char> {
+    text.chars().filter_map(|letter| letter.to_lowercase().next())
 }
 
 /// A number with SQL's order of floats: the two zeros are equal, and NaN is above infinity.
@@ -274,6 +276,7 @@ impl Hash for Value {
             Value::Numeric(x) => x.hash(state),
             Value::Text(x) => x.hash(state),
             Value::Padded(x) => unpadded(x).hash(state),
+            Value::Folded(x) => folded(x).for_each(|letter| letter.hash(state)),
             Value::Bytes(x) => x.hash(state),
             Value::Uuid(x) => x.hash(state),
             Value::Date(x) => x.hash(state),

@@ -14,7 +14,7 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Result, error};
 
 use crate::context::Context;
-use crate::schema::{ColumnDefault, Header, Object, Oid, Schema, Table};
+use crate::schema::{ColumnDefault, ColumnId, Function, Header, Object, Oid, Schema, Table};
 use crate::session::State;
 
 /// The role whose members may do everything in the current database.
@@ -25,8 +25,9 @@ pub type Hashes = BTreeMap<String, BTreeMap<String, String>>;
 
 /// The cluster's users and audit log, for one session. Without them, a session may do everything.
 pub trait Access {
-    /// From now on, the privileges are those of this role, or else those of the user.
-    fn act_as(&self, role: Option<&str>);
+    /// From now on, the privileges are those of this role, or else those of the user. With `is_definer`, the role owns
+    /// a `SECURITY DEFINER` function, and the user need not be its member.
+    fn act_as(&self, role: Option<&str>, is_definer: bool);
     /// From now on, the session sees the users as if these uncommitted edits were made.
     fn preview(&self, edits: Vec<Edit>);
     /// Whether the user may run `SET ROLE` for this role.
@@ -83,6 +84,51 @@ pub(crate) fn require(cx: &Context, oid: Oid, any: Privileges) -> Result<()> {
         _ => "view",
     };
     Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for {noun} {}", object.map_or("", |it| &it.header().name)))
+}
+
+/// Like [`require`], but privileges on all these columns also suffice; without columns, one on any column does.
+#[inline]
+pub(crate) fn require_columns(
+    cx: &Context,
+    oid: Oid,
+    any: Privileges,
+    columns: impl Iterator<Item = ColumnId>,
+) -> Result<()> {
+    if holds(cx, oid, any) {
+        return Ok(());
+    }
+    let (mut columns, has) = (columns.peekable(), |column| of_column(cx, None, oid, column).intersects(any));
+    let is_allowed = match columns.peek() {
+        Some(_) => columns.all(has),
+        None => cx.schema.object(oid).into_iter().flat_map(Object::columns).map(|it| it.id).any(has),
+    };
+    if is_allowed { Ok(()) } else { require(cx, oid, any) }
+}
+
+/// Names a column in the ACL. The id of an object has 48 bits.
+pub(crate) fn column_grant_id(relation: &Header, column: ColumnId) -> u64 {
+    relation.grant_id | u64::from(column) << 48
+}
+
+/// The privileges that are granted on a column itself, to the current role or to another.
+pub(crate) fn of_column(cx: &Context, role: Option<&str>, oid: Oid, column: ColumnId) -> Privileges {
+    let Some((access, object)) = cx.session.access().zip(cx.schema.object(oid)) else { return Privileges::NONE };
+    let (id, database) = (column_grant_id(object.header(), column), &cx.session.database);
+    on_object(cx, oid, &|_| false, |table| match role {
+        None => access.privileges(Securable { id, ..table }),
+        Some(role) => access.privileges_of(role, (&database.name, database.oid), Securable { id, ..table }),
+    })
+}
+
+/// Fails unless the user may call a function. The ACL stores `EXECUTE` as `USAGE`.
+pub(crate) fn require_execute(cx: &Context, function: &Function) -> Result<()> {
+    let is_temporary = crate::ddl::is_temporary(&cx.schema, function.namespace);
+    if function.is_public && (is_temporary || holds(cx, function.namespace, Privileges::USAGE))
+        || holds(cx, function.oid, Privileges::USAGE)
+    {
+        return Ok(());
+    }
+    Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for {} {}", function.noun(), function.name))
 }
 
 /// Whether [`require`] would succeed.
@@ -183,12 +229,13 @@ pub(crate) fn note(cx: &Context, table: &Table, partitions: Partitions, how: Use
 impl State {
     /// The privileges of the current role.
     pub fn access(&self) -> Option<&dyn Access> {
-        self.host.access().inspect(|access| access.act_as(self.settings.role.as_deref()))
+        let definer = self.code.definer.as_deref();
+        self.host.access().inspect(|access| access.act_as(definer.or(self.settings.role.as_deref()), definer.is_some()))
     }
 
     /// `current_user`.
     pub fn role(&self) -> &str {
-        self.settings.role.as_deref().unwrap_or(&self.user)
+        self.code.definer.as_deref().or(self.settings.role.as_deref()).unwrap_or(&self.user)
     }
 
     pub fn role_named(&self, name: &RoleName) -> String {

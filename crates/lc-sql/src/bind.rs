@@ -8,6 +8,7 @@ mod expr;
 mod from;
 mod group;
 mod hashes;
+mod merge;
 mod modify;
 mod operator;
 mod query;
@@ -15,8 +16,12 @@ mod region;
 mod relation;
 mod row;
 mod scope;
+mod security;
 mod select;
+mod stored;
 mod subquery;
+mod variables;
+mod view_target;
 mod window;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,12 +30,15 @@ use std::sync::Arc;
 use lc_sql_syntax::ast;
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
-pub(crate) use coerce::resolve_type;
+pub(crate) use coerce::{resolve_declared, resolve_type};
 pub(crate) use collation::resolve_collation;
 pub(crate) use region::ROUTINES;
 pub(crate) use row::RowExpr;
 pub(crate) use scope::Clause;
 use scope::{Level, Lockable};
+pub(crate) use security::parts_of_policy;
+pub(crate) use variables::{Names, Variable};
+pub(crate) use view_target::simple_parts;
 
 use crate::access::Privileges;
 use crate::context::Context;
@@ -55,8 +63,8 @@ pub(crate) struct Dependencies {
     pub columns: BTreeSet<(Oid, ColumnId)>,
     /// The tables whose primary key lets the query read columns that it does not group by.
     pub primary_keys: BTreeSet<Oid>,
-    /// Enums.
-    pub types: BTreeSet<Oid>,
+    /// The calls of users' functions, each with its position and the function or its extension.
+    pub calls: Vec<(u32, Oid)>,
     /// The string literals that became values of other types, with their positions.
     pub literals: Vec<(u32, Type, Value)>,
 }
@@ -75,6 +83,16 @@ pub(crate) struct Effects {
     pub accesses: BTreeSet<(Oid, Privileges)>,
     /// Views, each with a privilege that its owner needs.
     pub view_accesses: BTreeSet<(Oid, Oid, Privileges)>,
+    /// The columns for which the user needs a privilege, if it lacks that on the table.
+    pub column_accesses: BTreeSet<(Oid, Privileges, ColumnId)>,
+    /// It calls stored functions, or fires triggers.
+    pub runs_code: bool,
+    /// The choices of policies on which the plan rests.
+    pub policies: Vec<crate::policy::Choice>,
+    /// The variables of stored code that it reads.
+    pub variables: BTreeSet<usize>,
+    /// For `CALL`: the variable, if any, that gets each output.
+    pub outputs: Vec<Option<usize>>,
 }
 
 /// A named column of a relation.
@@ -113,6 +131,10 @@ pub(crate) struct Binder<'a, 'c> {
     accepts_more_parameters: bool,
     /// The position and number of each mention of a parameter that has no type yet.
     untyped: BTreeSet<(u32, usize)>,
+    /// The text was stored, so it names users' functions with their schemas.
+    is_stored: bool,
+    /// What the stored code around the statement has declared.
+    pub names: Option<Arc<Names>>,
     pub parameters: Vec<Type>,
     pub slots: usize,
     pub subplans: Vec<Subplan>,
@@ -148,6 +170,8 @@ impl<'a, 'c> Binder<'a, 'c> {
             written_fields: vec![],
             accepts_more_parameters,
             untyped: BTreeSet::new(),
+            is_stored: false,
+            names: None,
             parameters: declared.to_vec(),
             slots: 0,
             subplans: vec![],
@@ -162,6 +186,15 @@ impl<'a, 'c> Binder<'a, 'c> {
             ast::Statement::Insert(insert) => self.in_level(&insert.with, |binder| binder.insert(insert)),
             ast::Statement::Update(update) => self.in_level(&update.with, |binder| binder.update(update)),
             ast::Statement::Delete(delete) => self.in_level(&delete.with, |binder| binder.delete(delete)),
+            ast::Statement::Merge(merge) if self.outer.is_empty() => {
+                self.in_level(&merge.with, |binder| binder.merge(merge))
+            }
+            ast::Statement::Call(call) => self.in_level(&None, |binder| binder.procedure_call(call)),
+            ast::Statement::Do(body) => self.anonymous_block(body),
+            ast::Statement::Notify { channel, payload } => {
+                let args = [channel, payload].map(|text| Expr::constant(text.as_str(), Type::TEXT));
+                self.built_in("pg_notify", args.into()).map(|call| self.for_effect(call).0)
+            }
             _ => Err(Error::unsupported("a statement other than SELECT, INSERT, UPDATE or DELETE in this place")),
         }
     }
@@ -239,14 +272,25 @@ impl<'a, 'c> Binder<'a, 'c> {
         self.views.is_empty().then_some(&mut self.dependencies)
     }
 
+    /// The view whose owner reads the relations that are being bound. A policy reads them as its table is read.
+    fn reading_view(&self) -> Option<&Arc<View>> {
+        let innermost = self.views.iter().rfind(|view| self.cx.schema.object(view.oid).is_some());
+        innermost.filter(|view| !view.has_option("security_invoker"))
+    }
+
     fn need(&mut self, relation: Oid, privilege: Privileges) {
-        match self.views.last() {
+        match self.reading_view().map(|view| (view.oid, view.has_own_rights())) {
             _ if self.cx.schema.object(relation).is_none() => {}
             None => _ = self.effects.accesses.insert((relation, privilege)),
-            Some(view) if view.has_own_rights() => {
-                _ = self.effects.view_accesses.insert((view.oid, relation, privilege))
-            }
+            Some((view, true)) => _ = self.effects.view_accesses.insert((view, relation, privilege)),
             Some(_) => {}
+        }
+    }
+
+    fn need_column(&mut self, (relation, column): (Oid, ColumnId), privilege: Privileges) {
+        self.need(relation, privilege);
+        if self.reading_view().is_none() {
+            self.effects.column_accesses.insert((relation, privilege, column));
         }
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lc_sql_txn::{Snapshot, Transaction};
-use lc_sql_types::{EnumLabel, Environment, Moment, Result, Style, Type, Zone, error};
+use lc_sql_types::{EnumLabel, Environment, Fields, Moment, Result, Style, Type, Zone, error};
 
 use crate::memory::Reservation;
 use crate::schema::{Oid, Schema};
@@ -34,6 +34,11 @@ impl Context<'_> {
                 Err(error)
             }
         })
+    }
+
+    /// A context whose snapshot and schema can change without affecting this one.
+    pub fn fork(&mut self) -> Context<'_> {
+        Context { txn: self.txn, snapshot: self.snapshot.clone(), schema: self.schema.clone(), session: self.session }
     }
 
     /// An empty reservation of the node's memory.
@@ -76,6 +81,10 @@ impl Environment for Context<'_> {
     fn enum_labels(&self, oid: u32) -> Result<Arc<[EnumLabel]>> {
         let labels = self.schema.enum_type(oid).map(|descriptor| descriptor.labels.clone());
         labels.ok_or_else(|| error!(UNDEFINED_OBJECT, "type with OID {oid} does not exist"))
+    }
+
+    fn fields(&self, ty: Type) -> Result<Fields> {
+        self.schema.fields(ty).ok_or_else(|| error!(WRONG_OBJECT_TYPE, "record type has not been registered"))
     }
 
     fn object_oid(&self, ty: Type, name: &str) -> Result<u32> {

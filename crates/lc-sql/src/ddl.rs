@@ -13,15 +13,18 @@ mod create_table;
 mod dependency;
 mod drop;
 mod enum_type;
+mod extension;
 mod index;
 mod locality;
 mod lookup;
 pub(crate) mod lost_disks;
+mod member;
 mod names;
 mod namespace;
 pub(crate) mod online_index;
 mod options;
 mod placement;
+mod policy;
 mod region_plan;
 mod region_schema;
 mod reindex;
@@ -29,19 +32,23 @@ mod rename;
 pub(crate) mod restore;
 mod retype;
 mod rights;
+mod routine;
 mod sequence;
 mod text;
+mod trigger;
+mod user_type;
 mod view;
 pub(crate) mod zone;
 
-use lc_sql_syntax::ast::{Ddl, ObjectKind};
-use lc_sql_types::{Error, Result, SqlState};
+use lc_sql_syntax::ast::{AlterAction, Ddl, ObjectKind};
+use lc_sql_types::{Error, Result, SqlState, bail};
 
 pub(crate) use lookup::{find_column, find_relation, lock_tables, vacuum};
 pub(crate) use names::clip;
 pub(crate) use namespace::{drop_at_commit, drop_temporary, is_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 pub(crate) use reindex::repair_index;
+pub(crate) use routine::{find as find_routine, set_public};
 pub(crate) use view::with_sources;
 
 use crate::access::{self, Use};
@@ -72,6 +79,33 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
         }
         Ddl::CreateView(create) => ("CREATE", ObjectKind::View, view::create(cx, create)),
         Ddl::CreateEnum { name, labels } => ("CREATE", ObjectKind::Type, enum_type::create(cx, name, labels)),
+        Ddl::CreateComposite { name, columns } => {
+            ("CREATE", ObjectKind::Type, user_type::create_composite(cx, name, columns))
+        }
+        Ddl::CreateDomain(create) => ("CREATE", ObjectKind::Domain, user_type::create_domain(cx, create)),
+        Ddl::CreateExtension { name, if_not_exists, schema } => {
+            ("CREATE", ObjectKind::Extension, extension::create(cx, name, *if_not_exists, schema.as_deref()))
+        }
+        Ddl::CreateStatistics { name, if_not_exists, columns, table } => {
+            ("CREATE", ObjectKind::Statistics, extension::create_statistics(cx, name, *if_not_exists, columns, table))
+        }
+        Ddl::CreateFunction(it) if it.is_procedure => ("CREATE", ObjectKind::Procedure, routine::create(cx, it)),
+        Ddl::CreateFunction(create) => ("CREATE", ObjectKind::Function, routine::create(cx, create)),
+        Ddl::CreateAggregate(create) => ("CREATE", ObjectKind::Aggregate, routine::create_aggregate(cx, create)),
+        Ddl::CreateTrigger(create) => ("CREATE", ObjectKind::Trigger, trigger::create(cx, create)),
+        Ddl::CreatePolicy(given) => ("CREATE", ObjectKind::Policy, policy::create(cx, given)),
+        Ddl::AlterPolicy(given) => ("ALTER", ObjectKind::Policy, policy::alter(cx, given)),
+        Ddl::AlterRoutine { kind, name, action: action @ AlterAction::Comment(_) } => {
+            return routine::alter(cx, *kind, name, action).map(|()| "COMMENT".to_owned());
+        }
+        Ddl::AlterRoutine { kind, name, action } => ("ALTER", *kind, routine::alter(cx, *kind, name, action)),
+        Ddl::DropRoutines { kind, names, if_exists, cascade } => {
+            ("DROP", *kind, routine::drop_named(cx, *kind, names, *if_exists, *cascade))
+        }
+        Ddl::RenameMember { kind, table, from, to } => ("ALTER", *kind, member::rename(cx, *kind, table, from, to)),
+        Ddl::DropMember { kind, table, name, if_exists } => {
+            ("DROP", *kind, member::drop_named(cx, *kind, table, name, *if_exists))
+        }
         Ddl::Alter { kind, name, if_exists, actions } => {
             ("ALTER", *kind, alter::alter(cx, *kind, name, *if_exists, actions))
         }
@@ -102,6 +136,16 @@ fn noun(kind: ObjectKind) -> &'static str {
         ObjectKind::Sequence => "sequence",
         ObjectKind::View => "view",
         ObjectKind::Type => "type",
+        ObjectKind::Domain => "domain",
+        ObjectKind::Extension => "extension",
+        ObjectKind::Statistics => "statistics",
+        ObjectKind::Function => "function",
+        ObjectKind::Procedure => "procedure",
+        ObjectKind::Aggregate => "aggregate",
+        ObjectKind::Routine => "routine",
+        ObjectKind::Trigger => "trigger",
+        ObjectKind::Policy => "policy",
+        ObjectKind::MaterializedView => "materialized view",
         ObjectKind::Column => "column",
         ObjectKind::Constraint => "constraint",
     }
@@ -111,6 +155,14 @@ fn noun(kind: ObjectKind) -> &'static str {
 fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
     cx.check_interrupts()?;
     let object = object.into();
+    if matches!(
+        object,
+        Object::Function(_) | Object::Composite(_) | Object::Domain(_) | Object::Extension(_) | Object::Statistics(_)
+    ) {
+        cx.txn.require_format(lc_sql_txn::Format::Level15, "this kind of object")?;
+    }
+    require_idle(cx, &object)?;
+    user_type::check_row_type(&cx.schema, &object)?;
     if let Object::Table(table) = &object {
         access::note(cx, table, table.partitions, Use::Write);
     }
@@ -118,6 +170,20 @@ fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
         crate::session::grant_defaults(cx, &object)?;
     }
     cx.session.schemas.write(cx.txn, &mut cx.schema, object.header().oid, Some(object))
+}
+
+/// Stored code may not change a table under the statement that has called it.
+fn require_idle(cx: &Context, object: &Object) -> Result<()> {
+    if let Object::Table(table) = object
+        && cx.session.code.plans.iter().any(|plan| plan.uses(&cx.schema, table.oid))
+    {
+        bail!(
+            OBJECT_IN_USE,
+            "cannot change \"{}\" because it is being used by active queries in this session",
+            table.name
+        );
+    }
+    Ok(())
 }
 
 /// With `IF NOT EXISTS`, the error about a duplicate is only a notice.

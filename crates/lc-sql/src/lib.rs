@@ -12,13 +12,16 @@
 mod access;
 mod bind;
 mod callable;
+mod code;
 mod context;
 mod copy;
 mod ddl;
+mod domain;
 mod exec;
 mod memory;
 mod parse;
 mod plan;
+mod policy;
 mod routine;
 mod schema;
 mod sequence;
@@ -31,9 +34,9 @@ pub use access::{Access, Hashes, Use, roles_of};
 pub use schema::{FeedTable, Restrictions, Survival};
 pub use session::{
     Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats,
-    Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Outcome, Output, Overview, Parsed, PartitionPlan, Past,
-    PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity, Signalled, StatementTotals,
-    Status, Thread, UserInfo, Viewer,
+    Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Notification, Outcome, Output, Overview, Parsed,
+    PartitionPlan, Past, PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity, Signalled,
+    StatementTotals, Status, Thread, UserInfo, Viewer,
 };
 pub use statement::ResultColumn;
 pub use table::{MapEdit, RowErasure};

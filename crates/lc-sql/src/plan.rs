@@ -129,7 +129,9 @@ impl Planner<'_, '_> {
         node.inputs.iter().try_for_each(|input| self.note_uses(input, locked))?;
         self.program.uses.push(match &node.step {
             Step::Scan(scan) => TableUse::Read { scan: scan.clone(), is_locked: locked.contains(&scan.row_id()) },
-            Step::Modify(it) => TableUse::Write(Write::new(it, &node.inputs[0], &*rules(self.cx, &it.table)?)),
+            Step::Modify(it) if !it.table.partitions.is_empty() => {
+                TableUse::Write(Write::new(it, &node.inputs[0], &*rules(self.cx, &it.table)?))
+            }
             _ => return Ok(()),
         });
         Ok(())

@@ -39,6 +39,10 @@ impl Routine {
         }
     }
 
+    pub const fn immutable(self) -> Routine {
+        Routine { volatility: Volatility::Immutable, ..self }
+    }
+
     pub const fn volatile(self) -> Routine {
         Routine { volatility: Volatility::Volatile, ..self }
     }
@@ -59,6 +63,7 @@ impl Routine {
     pub fn all() -> impl Iterator<Item = &'static Routine> {
         crate::system::ROUTINES
             .iter()
+            .chain(crate::system::TEXT_ROUTINES)
             .chain(crate::session::ROUTINES)
             .chain(crate::sequence::ROUTINES)
             .chain(crate::bind::ROUTINES)

@@ -1,11 +1,13 @@
 //! The objects of a database: their descriptors, and lookups by oid and by name.
 
 mod cache;
+mod code;
 mod descriptor;
 pub(crate) mod encoding;
 mod feed;
 mod invalid;
 mod regions;
+mod types;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -14,6 +16,7 @@ use bytes::Bytes;
 
 pub use cache::SchemaCache;
 pub(crate) use cache::SchemaReader;
+pub(crate) use code::{Aggregate, Body, Function, Parameter, ParsedBody, Policy, RowSecurity, Trigger};
 pub(crate) use descriptor::{
     Action, Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index,
     IndexKey, IndexPhase, KeySource, Namespace, Object, Oid, Rewrite, Sequence, SourceColumn, Table, View,
@@ -23,6 +26,7 @@ pub(crate) use regions::{
     Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig, encloses,
 };
 pub use regions::{Restrictions, Survival};
+pub(crate) use types::{Composite, Declared, Domain, Extension, Statistics};
 
 /// The namespace `public`.
 pub(crate) const PUBLIC: Oid = 2200;
@@ -37,8 +41,11 @@ pub(crate) struct Schema {
     encoded: BTreeMap<Oid, Bytes>,
     /// Relations by namespace and name. Namespaces themselves are under 0.
     names: Names,
-    enum_names: Names,
-    /// The table of each index and constraint.
+    /// Enums and domains.
+    type_names: Names,
+    /// Functions, extensions and statistics, of which several can have one name.
+    others: BTreeMap<Arc<str>, BTreeSet<Oid>>,
+    /// The table or view of each index, constraint, trigger and policy.
     parts: BTreeMap<Oid, Oid>,
     /// The parent and child tables of foreign keys.
     references: BTreeSet<(Oid, Oid)>,
@@ -54,6 +61,7 @@ pub(crate) enum Relation<'a> {
     View(&'a Arc<View>),
     Sequence(&'a Arc<Sequence>),
     Index(&'a Arc<Table>, &'a Index),
+    Composite(&'a Arc<Composite>),
 }
 
 impl<'a> Relation<'a> {
@@ -63,6 +71,7 @@ impl<'a> Relation<'a> {
             Self::Table(table) | Self::Index(table, _) => table,
             Self::View(view) => view,
             Self::Sequence(sequence) => sequence,
+            Self::Composite(composite) => composite,
         }
     }
 
@@ -122,15 +131,43 @@ impl Schema {
         match self.object(*self.parts.get(&oid).unwrap_or(&oid))? {
             Object::Table(table) if table.oid == oid => Some(Relation::Table(table)),
             Object::Table(table) => Some(Relation::Index(table, table.index(oid)?)),
-            Object::View(view) => Some(Relation::View(view)),
+            Object::View(view) => (view.oid == oid).then_some(Relation::View(view)),
+            Object::Composite(composite) => Some(Relation::Composite(composite)),
             Object::Sequence(sequence) => Some(Relation::Sequence(sequence)),
-            Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) => None,
+            _ => None,
         }
     }
 
     pub fn constraint(&self, oid: Oid) -> Option<(&Arc<Table>, &Constraint)> {
         let table = self.table(*self.parts.get(&oid)?)?;
         Some((table, table.constraints.iter().find(|constraint| constraint.oid == oid)?))
+    }
+
+    pub fn trigger(&self, oid: Oid) -> Option<(&Object, &Trigger)> {
+        let object = self.object(*self.parts.get(&oid)?)?;
+        Some((object, object.triggers().iter().find(|trigger| trigger.oid == oid)?))
+    }
+
+    /// The table or view that has an index, constraint, trigger or policy.
+    pub fn owner_of_part(&self, oid: Oid) -> Option<Oid> {
+        self.parts.get(&oid).copied()
+    }
+
+    pub fn function(&self, oid: Oid) -> Option<&Arc<Function>> {
+        if let Object::Function(function) = self.object(oid)? { Some(function) } else { None }
+    }
+
+    /// The functions, extensions and statistics of this name, in all namespaces.
+    pub fn others_named(&self, name: &str) -> impl Iterator<Item = &Object> {
+        self.others.get(name).into_iter().flatten().filter_map(|oid| self.object(*oid))
+    }
+
+    pub fn functions_named(&self, name: &str) -> impl Iterator<Item = &Arc<Function>> {
+        self.others_named(name).filter_map(|it| if let Object::Function(it) = it { Some(it) } else { None })
+    }
+
+    pub fn extension(&self, name: &str) -> Option<&Arc<Extension>> {
+        self.others_named(name).find_map(|it| if let Object::Extension(it) = it { Some(it) } else { None })
     }
 
     /// The foreign keys that refer to a table, each with its own table.
@@ -151,7 +188,7 @@ impl Schema {
     }
 
     pub fn enum_in(&self, namespace: Oid, name: &str) -> Option<&Arc<Enum>> {
-        self.enum_type(*self.enum_names.get(&namespace)?.get(name)?)
+        self.enum_type(*self.type_names.get(&namespace)?.get(name)?)
     }
 
     /// Looks a name up in its namespace, or along the search path if it has none.
@@ -159,12 +196,19 @@ impl Schema {
         self.namespaces().any(|namespace| self.relation_in(namespace.oid, name).is_some())
     }
 
+    /// Whether a view of this name calls stored functions, itself or through other views.
+    pub fn has_view_with_code(&self, name: &str) -> bool {
+        let named = self.namespaces().filter_map(|namespace| self.relation_in(namespace.oid, name));
+        let mut read = named.flat_map(|relation| crate::ddl::with_sources(self, relation.oid()));
+        read.any(|oid| matches!(self.object(oid), Some(Object::View(it)) if it.query.objects.iter().any(|it| self.function(*it).is_some())))
+    }
+
     pub fn find_relation(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<Relation<'_>> {
         self.search(path, namespace, |namespace| self.relation_in(namespace, name))
     }
 
-    pub fn find_enum(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<&Arc<Enum>> {
-        self.search(path, namespace, |namespace| self.enum_in(namespace, name))
+    pub fn find_type(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<lc_sql_types::Type> {
+        self.search(path, namespace, |namespace| self.type_in(namespace, name))
     }
 
     /// A session's temporary namespace is part of its `path`, under its real name.
@@ -196,7 +240,15 @@ impl Schema {
         let header = object.header();
         let all = match object {
             Object::Regions(_) => return,
-            Object::Enum(_) => &mut self.enum_names,
+            Object::Function(_) | Object::Extension(_) | Object::Statistics(_) => {
+                let oids = self.others.entry(header.name.as_str().into()).or_default();
+                _ = if present { oids.insert(header.oid) } else { oids.remove(&header.oid) };
+                if oids.is_empty() {
+                    self.others.remove(&*header.name);
+                }
+                return;
+            }
+            Object::Enum(_) | Object::Domain(_) => &mut self.type_names,
             _ => &mut self.names,
         };
         let names = all.entry(header.namespace).or_default();
@@ -210,6 +262,11 @@ impl Schema {
         }
         if names.is_empty() {
             all.remove(&header.namespace);
+        }
+        let checks = if let Object::Domain(domain) = object { &domain.checks[..] } else { &[] };
+        let members = object.triggers().iter().map(|it| it.oid).chain(object.policies().iter().map(|it| it.oid));
+        for part in members.chain(checks.iter().map(|it| it.oid)) {
+            _ = if present { self.parts.insert(part, header.oid) } else { self.parts.remove(&part) };
         }
         let Object::Table(table) = object else { return };
         let parts = indexes.iter().map(|index| index.oid).chain(table.constraints.iter().map(|it| it.oid));

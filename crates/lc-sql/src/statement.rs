@@ -11,18 +11,20 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 
 use lc_sql_syntax::ast::{AsOf, Query, Statement};
-use lc_sql_types::{Error, Result, Type};
+use lc_sql_types::{Error, Result, Type, Volatility};
 
 pub(crate) use execution::Execution;
 use explain::Explain;
 pub(crate) use route::{Route, freshness_of};
 
 use crate::access::Privileges;
-use crate::bind::{Binder, Dependencies, Output};
+use crate::bind::{Binder, Dependencies, Names, Output};
 use crate::context::Context;
-use crate::plan::node::{Subplan, Usage};
-use crate::plan::{Derivation, Program};
-use crate::schema::{Oid, Schema};
+use crate::ddl::with_sources;
+use crate::plan::node::{Step, Subplan, Usage};
+use crate::plan::{Derivation, Expr, Op, Program};
+use crate::policy::Choice;
+use crate::schema::{ColumnId, Oid, Schema};
 use crate::table::{Attempt, must_invalidate, rules};
 
 /// The description of a column of a result.
@@ -46,7 +48,27 @@ pub(crate) enum Command {
     Insert,
     Update,
     Delete,
+    Merge,
+    Call,
+    Do,
+    Notify,
     Explain,
+}
+
+impl Command {
+    fn of(statement: &Statement) -> Command {
+        match statement {
+            Statement::Insert(_) => Command::Insert,
+            Statement::Update(_) => Command::Update,
+            Statement::Delete(_) => Command::Delete,
+            Statement::Merge(_) => Command::Merge,
+            Statement::Call(_) => Command::Call,
+            Statement::Do(_) => Command::Do,
+            Statement::Notify { .. } => Command::Notify,
+            Statement::Explain { .. } => Command::Explain,
+            _ => Command::Select,
+        }
+    }
 }
 
 pub(crate) struct Plan {
@@ -66,8 +88,16 @@ pub(crate) struct Plan {
     pub as_of: Option<AsOf>,
     accesses: BTreeSet<(Oid, Privileges)>,
     view_accesses: BTreeSet<(Oid, Oid, Privileges)>,
+    column_accesses: BTreeSet<(Oid, Privileges, ColumnId)>,
+    policies: Vec<Choice>,
     /// It calls a function with side effects.
     calls_volatile: bool,
+    /// It calls stored functions, or fires triggers.
+    pub runs_code: bool,
+    /// In stored code: the variables that it reads, and those that get the outputs of a `CALL`.
+    pub variables: BTreeSet<usize>,
+    pub outputs: Vec<Option<usize>>,
+    names: Option<Arc<Names>>,
     program: Program,
     explain: Option<Explain>,
     schema: Weak<Schema>,
@@ -103,19 +133,25 @@ impl Plan {
         declared: &[Type],
         more_parameters: bool,
     ) -> Result<Arc<Plan>> {
+        Plan::prepare_with(cx, statement, declared, more_parameters, None)
+    }
+
+    /// Like [`Plan::prepare`]. In stored code, the parameters are variables that have `names`.
+    pub fn prepare_with(
+        cx: &mut Context,
+        statement: &Statement,
+        declared: &[Type],
+        more_parameters: bool,
+        names: Option<Arc<Names>>,
+    ) -> Result<Arc<Plan>> {
         let (explain, subject) = match statement {
             Statement::Explain { options, statement } => (Some(Explain::new(options)?), &**statement),
             _ => (None, statement),
         };
-        let command = match statement {
-            Statement::Insert(_) => Command::Insert,
-            Statement::Update(_) => Command::Update,
-            Statement::Delete(_) => Command::Delete,
-            Statement::Explain { .. } => Command::Explain,
-            _ => Command::Select,
-        };
+        let command = Command::of(statement);
         cx.session.attempt = Attempt::default();
         let mut binder = Binder::new(cx, declared, more_parameters);
+        binder.names.clone_from(&names);
         let relation = binder.statement(subject)?;
         binder.check_parameters()?;
         let Binder { parameters, slots, subplans, dependencies, effects, .. } = binder;
@@ -149,6 +185,12 @@ impl Plan {
             accesses: effects.accesses,
             view_accesses: effects.view_accesses,
             calls_volatile: effects.calls_volatile,
+            column_accesses: effects.column_accesses,
+            policies: effects.policies,
+            runs_code: effects.runs_code,
+            variables: effects.variables,
+            outputs: effects.outputs,
+            names,
             program: Program::plan(cx, main, subplans, slots)?,
             explain,
             schema: Arc::downgrade(&cx.schema),
@@ -165,7 +207,34 @@ impl Plan {
     /// False if the schema has changed, or the size of a table has changed so much that another plan may be better.
     pub fn is_current(&self, cx: &mut Context) -> Result<bool> {
         cx.session.attempt = Attempt::default();
-        Ok(self.is_for(&cx.schema) && self.program.fits(cx)?)
+        Ok(self.is_for(&cx.schema) && self.has_current_policies(cx) && self.program.fits(cx)?)
+    }
+
+    fn has_current_policies(&self, cx: &Context) -> bool {
+        self.policies.iter().all(|choice| choice.is_current(cx))
+    }
+
+    /// The only value of a query that needs no snapshot, and so no execution.
+    pub fn as_expression(&self) -> Option<&Expr> {
+        let Program { main, subplans, slots: 0, caches: 0, failure: None, .. } = &self.program else { return None };
+        let ([value], Step::Unit, true) =
+            (&main.outputs[..], &main.node.step, main.node.filter.is_empty() && subplans.is_empty())
+        else {
+            return None;
+        };
+        let reads_tables =
+            |part: &Expr| matches!(&part.op, Op::Stored(call) if call.function.volatility != Volatility::Immutable);
+        value.find(&reads_tables).is_none().then_some(value)
+    }
+
+    #[inline]
+    pub fn only_output(&self) -> Option<&Expr> {
+        self.program.main.outputs.first()
+    }
+
+    /// Whether it reads or changes this relation.
+    pub fn uses(&self, schema: &Schema, relation: Oid) -> bool {
+        self.accesses.iter().any(|(oid, _)| with_sources(schema, *oid).contains(&relation))
     }
 
     /// False for `EXPLAIN` without `ANALYZE`.
@@ -173,7 +242,7 @@ impl Plan {
         self.explain.as_ref().is_none_or(|explain| explain.analyze)
     }
 
-    fn is_for(&self, schema: &Arc<Schema>) -> bool {
+    pub fn is_for(&self, schema: &Arc<Schema>) -> bool {
         self.schema.as_ptr() == Arc::as_ptr(schema)
     }
 }

@@ -17,15 +17,20 @@ mod cluster;
 mod definition;
 mod deparse;
 mod dependencies;
+mod extensions;
 mod functions;
 mod information_schema;
+mod members;
 mod names;
 mod privileges;
 mod regions;
 mod relations;
+mod routines;
 mod scan;
 mod sizes;
 mod statements;
+mod statistics;
+mod texts;
 mod types;
 
 use std::sync::{Arc, LazyLock};
@@ -33,11 +38,13 @@ use std::sync::{Arc, LazyLock};
 use lc_sql_types::{Type, Value};
 
 use crate::schema::{Column, Expression, Header, Oid, View};
+pub(crate) use extensions::{EXTENSIONS, PLPGSQL};
 pub(crate) use functions::{NAME_BYTE, ROUTINES};
 pub(crate) use names::{reg_input, reg_output};
 use scan::{Key, Source};
+pub(crate) use texts::ROUTINES as TEXT_ROUTINES;
 
-const PG_CATALOG: Oid = 11;
+pub(crate) const PG_CATALOG: Oid = 11;
 const NAMESPACES: [(Oid, &str); 2] = [(PG_CATALOG, "pg_catalog"), (13207, "information_schema")];
 /// The owner of the built-in objects.
 const SYSTEM_OWNER: &str = "default";
@@ -77,6 +84,10 @@ pub(crate) fn table_named(name: &str) -> Option<&'static SystemTable> {
 }
 
 impl SystemTable {
+    pub fn described_columns(&self) -> &[Column] {
+        &self.descriptor.columns
+    }
+
     fn declare(text: &'static str) -> Option<SystemTable> {
         let mut words = text.split_whitespace();
         let (namespace, name, oid) = (words.next()?, words.next()?, words.next()?.parse::<Oid>().ok()?);
@@ -107,7 +118,14 @@ impl SystemTable {
             comment: None,
         };
         let query = Expression { sql: String::new(), columns: Vec::new(), objects: Vec::new() };
-        let descriptor = Arc::new(View { header, columns: described, query, sources: Vec::new() });
+        let descriptor = Arc::new(View {
+            header,
+            columns: described,
+            query,
+            sources: Vec::new(),
+            options: Vec::new(),
+            triggers: Vec::new(),
+        });
         Some(SystemTable { oid, name, columns, keys, namespace, is_view, descriptor, blank, source })
     }
 }
@@ -125,15 +143,15 @@ fn zero(ty: Type) -> Value {
 fn source(table: &str) -> Source {
     use Key::{Name, Oid, Part, Referenced};
     use Source::{Other, Relations, Tables, Types};
-    use information_schema as standard;
-    const TABLE_NAME: &[(&str, Key)] = &[("table_name", Name)];
+
+    const OF_TABLE: &[(&str, Key)] = &[("relid", Oid), ("relname", Name)];
     match table {
         "pg_class" => Relations(relations::class, &[("oid", Oid), ("relname", Name)]),
         "pg_attribute" => Relations(relations::attributes, &[("attrelid", Oid)]),
         "pg_attrdef" => Tables(relations::defaults, &[("adrelid", Oid)]),
         "pg_index" => Tables(relations::index, &[("indexrelid", Part), ("indrelid", Oid)]),
         "pg_constraint" => {
-            Tables(relations::constraints, &[("oid", Part), ("conrelid", Oid), ("confrelid", Referenced)])
+            Source::Objects(relations::constraints, &[("oid", Part), ("conrelid", Oid), ("confrelid", Referenced)])
         }
         "pg_sequence" => Relations(relations::sequence, &[("seqrelid", Oid)]),
         "pg_rewrite" => Relations(relations::rule, &[("ev_class", Oid)]),
@@ -143,7 +161,18 @@ fn source(table: &str) -> Source {
         "pg_views" => Relations(relations::view_summary, &[("viewname", Name)]),
         "pg_indexes" => Tables(relations::index_summary, &[("tablename", Name)]),
         "pg_sequences" => Relations(relations::sequence_summary, &[("sequencename", Name)]),
-        "pg_stat_user_tables" => Tables(relations::statistics, &[("relid", Oid), ("relname", Name)]),
+        "pg_stat_user_tables" | "pg_stat_all_tables" => Tables(statistics::table, OF_TABLE),
+        "pg_statio_user_tables" | "pg_statio_all_tables" => Tables(statistics::table_io, OF_TABLE),
+        "pg_stat_user_indexes" | "pg_stat_all_indexes" => Tables(statistics::indexes, OF_TABLE),
+        "pg_statio_user_indexes" | "pg_statio_all_indexes" => Tables(statistics::indexes, OF_TABLE),
+        "pg_stat_database" => Other(statistics::databases),
+        "pg_trigger" => Source::Objects(members::triggers, &[("tgrelid", Oid)]),
+        "pg_policy" => Tables(members::policies, &[("polrelid", Oid)]),
+        "pg_policies" => Tables(members::policy_summary, &[("tablename", Name)]),
+        "pg_aggregate" => Other(routines::aggregates),
+        "pg_extension" => Other(extensions::installed),
+        "pg_available_extensions" => Other(extensions::available),
+        "pg_available_extension_versions" => Other(extensions::versions),
         "pg_namespace" => Other(relations::namespaces),
         "pg_type" => Types(types::describe, &[("oid", Oid)]),
         "pg_enum" => Types(types::labels, &[("enumtypid", Oid)]),
@@ -154,7 +183,7 @@ fn source(table: &str) -> Source {
         "pg_language" => Other(built_in::languages),
         "pg_opclass" => Other(built_in::operator_classes),
         "pg_operator" => Other(built_in::operators),
-        "pg_proc" => Other(built_in::procedures),
+        "pg_proc" => Other(routines::procedures),
         "pg_tablespace" => Other(built_in::tablespaces),
         "pg_timezone_names" => Other(built_in::time_zones),
         "pg_auth_members" => Other(privileges::members),
@@ -172,17 +201,30 @@ fn source(table: &str) -> Source {
         "lightcone_database" => Other(regions::database),
         "lightcone_regions" => Other(regions::regions),
         "lightcone_super_regions" => Other(regions::super_regions),
-        "lightcone_tables" => Relations(regions::table, TABLE_NAME),
+        "lightcone_tables" => Relations(regions::table, &[("table_name", Name)]),
+        _ => standard_source(table),
+    }
+}
+
+fn standard_source(table: &str) -> Source {
+    use Key::Name;
+    use Source::{Other, Relations, Tables};
+    use information_schema as standard;
+    const TABLE_NAME: &[(&str, Key)] = &[("table_name", Name)];
+    match table {
+        "domains" => Source::Objects(standard::domain, &[]),
+        "parameters" => Other(routines::parameters),
+        "triggers" => Source::Objects(members::standard_triggers, &[("event_object_table", Name)]),
         "check_constraints" => Tables(standard::checks, &[]),
         "columns" => Relations(standard::columns, TABLE_NAME),
         "constraint_column_usage" => Tables(standard::constraint_columns, &[]),
         "key_column_usage" => Tables(standard::key_columns, TABLE_NAME),
         "referential_constraints" => Tables(standard::foreign_keys, &[]),
-        "routines" => Other(standard::routines),
+        "routines" => Other(routines::standard),
         "schemata" => Other(standard::schemata),
         "sequences" => Relations(standard::sequence, &[("sequence_name", Name)]),
         "table_constraints" => Tables(standard::constraints, TABLE_NAME),
-        "table_privileges" => Other(privileges::table_privileges),
+        "table_privileges" | "role_table_grants" => Other(privileges::table_privileges),
         "tables" => Relations(standard::table, TABLE_NAME),
         "views" => Relations(standard::view, TABLE_NAME),
         _ => Source::Empty,

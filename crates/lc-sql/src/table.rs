@@ -25,6 +25,7 @@ mod rules;
 mod scanned_keys;
 mod stale;
 mod task;
+mod triggers;
 mod unique;
 mod violation;
 mod writer;
@@ -46,14 +47,15 @@ pub(crate) use erasure::leave_out_erased;
 pub use erasure::{MapEdit, RowErasure};
 pub(crate) use foreign_key::can_refer;
 pub(crate) use key::index_range;
-pub(crate) use partitions::{nearest, require_readable, require_unrestricted};
+pub(crate) use partitions::{nearest, require_readable, require_unrestricted, restriction};
 pub(crate) use reader::{Reader, fetch, likely_partition};
 pub(crate) use restored::{RowCopy, copy_partition};
 pub(crate) use rewrites::{has_null, redo_rewrites};
-pub(crate) use row_lock::{RowLock, lock_row, update_mode};
-pub(crate) use rules::{Rules, RulesCache, bind_default, rules};
+pub(crate) use row_lock::{RowLock, lock_row, require_unchanged, update_mode};
+pub(crate) use rules::{Rules, RulesCache, bind as bind_stored, bind_default, rules};
 pub(crate) use stale::{invalidate, must_invalidate};
 pub(crate) use task::run_task;
+pub(crate) use triggers::{StatementEvent, fire_after_statement, fire_for_statement};
 pub(crate) use unique::{is_wide, key_partition, may_be_random};
 pub(crate) use writer::{Random, Writer};
 
@@ -114,11 +116,13 @@ pub(crate) fn require_fitting_table(known: &Schema, latest: &Schema, table: Oid)
 
 impl Table {
     /// A copy without the parts that DDL can change while others write the table.
-    fn for_writers(&self) -> Table {
+    pub fn for_writers(&self) -> Table {
         let mut table = self.clone();
         (table.header.comment, table.options) = (None, Vec::new());
         table.columns.iter_mut().for_each(|it| it.comment = None);
         table.indexes.iter_mut().for_each(|it| (it.comment, it.options) = (None, Vec::new()));
+        table.triggers.iter_mut().for_each(|it| it.comment = None);
+        table.security.policies.iter_mut().for_each(|it| it.comment = None);
         table.constraints.iter_mut().for_each(|it| (it.comment, it.validated) = (None, false));
         table
     }

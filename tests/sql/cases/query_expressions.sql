@@ -96,4 +96,4 @@ CREATE UNIQUE INDEX ON b (t);
 SELECT id FROM b WHERE t = repeat('x', 100000) OR t > repeat('x', 100000);
 SELECT id FROM a WHERE id IN (1, 5000000000) OR id = 2.5 OR id = ANY ('{}');
 -- refused
-SELECT ctid FROM a;
+SELECT xmin FROM a;

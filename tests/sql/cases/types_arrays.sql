@@ -63,5 +63,4 @@ SELECT trim_array(ARRAY[1, 2], -1);
 
 SELECT ROW(1, NULL, '', 'a "b"\', ARRAY[1, 2], ROW(true, 'x y')), ARRAY[ROW(1, 'a')], ROW();
 SELECT unnest(ARRAY[1, NULL]), generate_subscripts(ARRAY[5, 6, 7], 1, true);
--- refused
 SELECT '{{1},{2}}'::int[];

@@ -18,6 +18,7 @@ const PRIMARY_TIMEOUT: Duration = Duration::from_secs(30);
 /// A request that loses its primary this often in a row may be the cause.
 const LOSSES_MAX: u32 = 3;
 const RETRY_AFTER: Duration = Duration::from_millis(50);
+const NOTIFICATION_READS_MAX: usize = 64;
 /// A request ends with the message that reaches this size. It is what a `COPY` sends in one round trip.
 const REQUEST_BYTES: usize = 2 << 20;
 
@@ -34,6 +35,8 @@ struct Connection<'a> {
     losses: u32,
     /// Whether the next message must fail, because its implicit transaction was lost.
     owes_error: bool,
+    /// See [`Stream::set_impatient`].
+    is_impatient: bool,
 }
 
 /// The session's copy at the primary, as of its last reply.
@@ -60,6 +63,7 @@ pub(crate) fn serve_session(backend: Backend<&mut dyn Stream>, input: Input, rou
         waiting_since: None,
         losses: 0,
         owes_error: false,
+        is_impatient: false,
     };
     let Err(stop) = connection.run();
     let Backend { mut session, mut replies, .. } = connection.backend;
@@ -120,6 +124,7 @@ impl Connection<'_> {
                 return Ok(message.len());
             }
             self.backend.replies.flush()?;
+            self.send_notifications(offset)?;
             let since = self.now();
             while !self.input.receive(self.backend.replies.sink)? {
                 let session = &self.backend.session;
@@ -133,9 +138,28 @@ impl Connection<'_> {
                 } else if offset == 0 {
                     self.check_remote()?;
                     self.backend.replies.flush()?;
+                    self.send_notifications(offset)?;
                 }
             }
         }
+    }
+
+    /// Does nothing in the middle of a request.
+    fn send_notifications(&mut self, offset: usize) -> Result<(), Stop> {
+        let is_due = self.backend.session.is_listening() && offset == 0 && self.backend.phase == Phase::Ready;
+        if self.is_impatient != self.backend.session.is_listening() {
+            self.is_impatient = !self.is_impatient;
+            self.backend.replies.sink.set_impatient(self.is_impatient).map_err(|_| crate::client::disconnected())?;
+        }
+        // A client's requests get their turn, however busy the channels are.
+        for _ in 0..if is_due { NOTIFICATION_READS_MAX } else { 0 } {
+            let has_more = self.backend.add_notifications()?;
+            self.backend.replies.flush()?;
+            if !has_more {
+                break;
+            }
+        }
+        Ok(())
     }
 
     /// Between requests: returns false if the copy at the primary has just been lost.

@@ -1,6 +1,6 @@
 //! Statements about users and their privileges.
 
-use super::{Name, NamedOption};
+use super::{Name, NamedOption, ObjectKind, RoutineName};
 
 /// `USER` and `ROLE` are synonyms, except that only `CREATE USER` implies `LOGIN`.
 ///
@@ -49,8 +49,10 @@ pub enum Access {
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct Grant {
-    /// Empty for `ALL`.
+    /// Empty for `ALL`, unless there are some for columns.
     pub privileges: Vec<Privilege>,
+    /// The privileges that are only for some columns. `None` is `ALL`.
+    pub of_columns: Vec<(Option<Privilege>, Vec<String>)>,
     pub target: GrantTarget,
     pub grantees: Vec<Grantee>,
 }
@@ -68,6 +70,7 @@ pub enum Privilege {
     Create,
     Connect,
     Temporary,
+    Execute,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -80,6 +83,9 @@ pub enum GrantTarget {
     SequencesIn(Vec<String>),
     Schemas(Vec<String>),
     Databases(Vec<String>),
+    Routines(ObjectKind, Vec<RoutineName>),
+    RoutinesIn(ObjectKind, Vec<String>),
+    Types(Vec<Name>),
 }
 
 #[derive(Clone, Debug, PartialEq)]

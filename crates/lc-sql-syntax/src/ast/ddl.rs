@@ -1,6 +1,9 @@
 //! Statements that change the schema of a database.
 
-use super::{Expr, Ident, Locality, Name, NamedOption, Pos, Query, TypeName, ZoneConfig};
+use super::{
+    CreateAggregate, CreateDomain, CreateFunction, CreateTrigger, Expr, FunctionOption, Ident, Locality, Name,
+    NamedOption, Policy, Pos, Query, RoutineName, TriggerMode, TypeName, ZoneConfig,
+};
 
 #[derive(Clone, Debug, PartialEq)]
 pub enum Ddl {
@@ -22,6 +25,51 @@ pub enum Ddl {
     CreateEnum {
         name: Name,
         labels: Vec<String>,
+    },
+    CreateComposite {
+        name: Name,
+        columns: Vec<ColumnDef>,
+    },
+    CreateDomain(Box<CreateDomain>),
+    CreateExtension {
+        name: String,
+        if_not_exists: bool,
+        schema: Option<String>,
+    },
+    CreateStatistics {
+        name: Name,
+        if_not_exists: bool,
+        columns: Vec<Expr>,
+        table: Name,
+    },
+    CreateFunction(Box<CreateFunction>),
+    CreateAggregate(Box<CreateAggregate>),
+    CreateTrigger(Box<CreateTrigger>),
+    CreatePolicy(Box<Policy>),
+    AlterPolicy(Box<Policy>),
+    AlterRoutine {
+        kind: ObjectKind,
+        name: RoutineName,
+        action: AlterAction,
+    },
+    DropRoutines {
+        kind: ObjectKind,
+        names: Vec<RoutineName>,
+        if_exists: bool,
+        cascade: bool,
+    },
+    /// This and the next are for a trigger or policy.
+    RenameMember {
+        kind: ObjectKind,
+        table: Name,
+        from: String,
+        to: String,
+    },
+    DropMember {
+        kind: ObjectKind,
+        table: Name,
+        name: String,
+        if_exists: bool,
     },
     /// The parser admits only the actions that the grammar has for `kind`. `ALTER TABLE` may name any relation.
     Alter {
@@ -52,7 +100,7 @@ pub enum Ddl {
         name: Name,
         concurrently: bool,
     },
-    /// For a column or constraint, `name` is its table and `member` its own name.
+    /// For a column, constraint, trigger or policy, `name` is its table and `member` its own name.
     Comment {
         kind: ObjectKind,
         name: Name,
@@ -72,7 +120,6 @@ pub enum ReindexScope {
     System,
 }
 
-/// The last two occur only in `COMMENT ON`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ObjectKind {
     Schema,
@@ -81,8 +128,28 @@ pub enum ObjectKind {
     Sequence,
     View,
     Type,
+    Domain,
+    Extension,
+    Statistics,
+    /// None can be created yet, but `DROP … IF EXISTS` names it.
+    MaterializedView,
+    Function,
+    Procedure,
+    Aggregate,
+    /// Any of the three before it.
+    Routine,
+    Trigger,
+    Policy,
+    /// This and the next occur only in `COMMENT ON`.
     Column,
     Constraint,
+}
+
+impl ObjectKind {
+    /// Whether its name can have parameters.
+    pub fn is_routine(self) -> bool {
+        matches!(self, Self::Function | Self::Procedure | Self::Aggregate | Self::Routine)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -235,6 +302,8 @@ pub struct CreateView {
     pub or_replace: bool,
     pub temporary: bool,
     pub columns: Vec<String>,
+    /// `WITH CHECK OPTION` is the option `check_option`.
+    pub options: Vec<NamedOption>,
     pub query: Box<Query>,
 }
 
@@ -298,6 +367,19 @@ pub enum AlterAction {
     },
     ValidateConstraint(String),
     Sequence(Vec<SequenceOption>),
+    Function(Vec<FunctionOption>),
+    /// `COMMENT ON` a routine.
+    Comment(Option<String>),
+    /// Without a name, it is for all triggers; with `includes_keys`, also for those of foreign keys.
+    SetTriggers {
+        name: Option<String>,
+        includes_keys: bool,
+        mode: TriggerMode,
+    },
+    EnableRowSecurity(bool),
+    ForceRowSecurity(bool),
+    /// Advice on storage that has no effect, such as `SET LOGGED`. It may name an index.
+    Tune(Option<String>),
     /// The label goes before or after `neighbor`, or else at the end.
     AddLabel {
         label: String,
@@ -323,6 +405,8 @@ pub enum ColumnAction {
     SetNotNull(bool),
     /// `SET NOT VISIBLE` or `SET VISIBLE`.
     SetHidden(bool),
+    /// Advice that has no effect, such as `SET STATISTICS`.
+    Tune,
     AddIdentity(Identity),
     SetIdentity {
         always: Option<bool>,

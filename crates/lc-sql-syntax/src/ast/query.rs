@@ -218,6 +218,8 @@ pub enum Assignment {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Target {
     pub column: Ident,
+    /// `SET column.field`.
+    pub field: Option<String>,
     pub subscripts: Vec<Subscript>,
 }
 
@@ -240,4 +242,29 @@ pub struct Delete {
     pub using: Vec<FromItem>,
     pub filter: Option<Expr>,
     pub returning: Vec<SelectItem>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Merge {
+    pub with: Option<With>,
+    pub table: TableRef,
+    pub source: FromItem,
+    pub condition: Expr,
+    pub clauses: Vec<MergeWhen>,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct MergeWhen {
+    pub is_matched: bool,
+    pub condition: Option<Expr>,
+    pub action: MergeAction,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub enum MergeAction {
+    Nothing,
+    /// Its table is that of the statement, and its source is one row.
+    Insert(Box<Insert>),
+    Update(Vec<Assignment>),
+    Delete,
 }

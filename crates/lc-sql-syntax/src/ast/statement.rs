@@ -1,7 +1,8 @@
 //! Statements, and the parts of those that act on a session.
 
 use super::{
-    Access, AsOf, DatabaseRegions, Ddl, Delete, Expr, Insert, Name, Pos, Query, RegionAction, TypeName, Update,
+    Access, AsOf, Call, DatabaseRegions, Ddl, Delete, Expr, Insert, Merge, Name, Pos, Query, RegionAction, TypeName,
+    Update,
 };
 
 /// A statement. Where a name is optional, `None` stands for `ALL` or `*`.
@@ -12,6 +13,10 @@ pub enum Statement {
     Insert(Box<Insert>),
     Update(Box<Update>),
     Delete(Box<Delete>),
+    Merge(Box<Merge>),
+    Call(Box<Call>),
+    /// The PL/pgSQL of a `DO`.
+    Do(String),
     Ddl(Box<Ddl>),
     Access(Box<Access>),
     Copy(Box<Copy>),
@@ -94,11 +99,21 @@ pub enum Statement {
         options: Vec<NamedOption>,
         tables: Vec<(Name, Vec<String>)>,
     },
+    Listen(String),
     Unlisten(Option<String>),
+    Notify {
+        channel: String,
+        payload: String,
+    },
     Checkpoint,
 }
 
 impl Statement {
+    /// Whether it is a query, or changes rows.
+    pub fn is_preparable(&self) -> bool {
+        matches!(self, Self::Query(_) | Self::Insert(_) | Self::Update(_) | Self::Delete(_) | Self::Merge(_))
+    }
+
     /// The `AS OF SYSTEM TIME` of the query that the statement runs.
     pub fn as_of(&self) -> Option<AsOf> {
         match self {

@@ -3,13 +3,14 @@
 use lc_sql_types::Result;
 
 use super::Parser;
-use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, Privilege, RoleName, Set};
-use crate::{syntax_error, unsupported};
+use crate::ast::{Access, Grant, GrantTarget, Grantee, NamedOption, ObjectKind, Privilege, RoleName, Set};
+use crate::syntax_error;
 
 /// Each also has a form that begins with `no`.
 const ROLE_FLAGS: [&str; 7] = ["bypassrls", "createdb", "createrole", "inherit", "login", "replication", "superuser"];
 
-const PRIVILEGES: [(&str, Privilege); 12] = [
+const PRIVILEGES: [(&str, Privilege); 13] = [
+    ("execute", Privilege::Execute),
     ("select", Privilege::Select),
     ("insert", Privilege::Insert),
     ("update", Privilege::Update),
@@ -24,11 +25,7 @@ const PRIVILEGES: [(&str, Privilege); 12] = [
     ("temp", Privilege::Temporary),
 ];
 
-#[rustfmt::skip]
-const UNSUPPORTED_TARGETS: &[&str] = &[
-    "all functions", "all procedures", "all routines", "domain", "foreign", "function", "language", "large object",
-    "parameter", "procedure", "routine", "tablespace", "type",
-];
+const UNSUPPORTED_TARGETS: &[&str] = &["foreign", "language", "large object", "parameter", "tablespace"];
 
 impl Parser<'_> {
     pub(super) fn role_statement(&mut self) -> Result<Access> {
@@ -97,12 +94,14 @@ impl Parser<'_> {
                 Access::RevokeRoles { roles, members }
             });
         }
-        let privileges = if self.eat_any(&["all privileges", "all"]) { vec![] } else { self.list(Self::privilege)? };
-        if self.sees("(") {
-            return Err(unsupported("a privilege on a column", self.pos()));
-        }
+        let written = self.list(|p| {
+            let privilege = (!p.eat_any(&["all privileges", "all"])).then(|| p.privilege()).transpose()?;
+            Ok((privilege, p.optional_tuple(Self::identifier)?))
+        })?;
+        let (whole, of_columns): (Vec<_>, _) = written.into_iter().partition(|(_, columns)| columns.is_empty());
+        let privileges = whole.into_iter().filter_map(|(privilege, _)| privilege).collect();
         let target = self.expect("on")?.grant_target()?;
-        let grant = Grant { privileges, target, grantees: self.grantees(is_grant)? };
+        let grant = Grant { privileges, of_columns, target, grantees: self.grantees(is_grant)? };
         Ok(if is_grant { Access::Grant(grant) } else { Access::Revoke(grant) })
     }
 
@@ -121,13 +120,20 @@ impl Parser<'_> {
         let is_grant = self.one_of(&[("grant", true), ("revoke", false)])?;
         self.refuse("REVOKE", &["grant option for"])?;
         let privileges = if self.eat_any(&["all privileges", "all"]) { vec![] } else { self.list(Self::privilege)? };
-        self.expect("on")?.refuse("a default privilege ON", &["functions", "routines", "types"])?;
-        let target = self.one_of::<fn(Vec<String>) -> GrantTarget>(&[
+        let target = self.expect("on")?.one_of::<fn(Vec<String>) -> GrantTarget>(&[
             ("tables", GrantTarget::TablesIn),
             ("sequences", GrantTarget::SequencesIn),
             ("schemas", GrantTarget::Schemas),
+            ("functions", |names| GrantTarget::RoutinesIn(ObjectKind::Routine, names)),
+            ("routines", |names| GrantTarget::RoutinesIn(ObjectKind::Routine, names)),
+            ("types", |_| GrantTarget::Types(Vec::new())),
         ])?;
-        let grant = Grant { privileges, target: target(Vec::new()), grantees: self.grantees(is_grant)? };
+        let grant = Grant {
+            privileges,
+            of_columns: Vec::new(),
+            target: target(Vec::new()),
+            grantees: self.grantees(is_grant)?,
+        };
         Ok(Access::DefaultPrivileges { roles, schemas, grant, is_grant })
     }
 
@@ -142,7 +148,7 @@ impl Parser<'_> {
     }
 
     fn privilege(&mut self) -> Result<Privilege> {
-        self.refuse("the privilege", &["alter system", "execute", "set"])?;
+        self.refuse("the privilege", &["alter system", "set"])?;
         self.one_of(&PRIVILEGES)
     }
 
@@ -155,8 +161,16 @@ impl Parser<'_> {
                 ("all sequences in schema", GrantTarget::SequencesIn),
                 ("schema", GrantTarget::Schemas),
                 ("database", GrantTarget::Databases),
+                ("all functions in schema", |names| GrantTarget::RoutinesIn(ObjectKind::Function, names)),
+                ("all procedures in schema", |names| GrantTarget::RoutinesIn(ObjectKind::Procedure, names)),
+                ("all routines in schema", |names| GrantTarget::RoutinesIn(ObjectKind::Routine, names)),
             ]) {
                 return self.list(Self::identifier).map(target);
+            }
+            if matches!(self.text(), "function" | "procedure" | "routine") {
+                return Ok(GrantTarget::Routines(self.object_kind("")?, self.list(Self::routine_name)?));
+            } else if self.eat_any(&["type", "domain"]) {
+                return self.list(Self::name).map(GrantTarget::Types);
             }
             if !self.eat("table") && self.eat("sequence") {
                 return self.list(Self::name).map(GrantTarget::Sequences);
@@ -165,7 +179,7 @@ impl Parser<'_> {
         self.list(Self::name).map(GrantTarget::Tables)
     }
 
-    fn grantee(&mut self) -> Result<Grantee> {
+    pub(super) fn grantee(&mut self) -> Result<Grantee> {
         self.eat("group");
         Ok(match self.role()? {
             RoleName::Named(name) if name == "public" => Grantee::Public,

@@ -140,6 +140,7 @@ impl Parser<'_> {
 
     /// What follows a function's name.
     pub(super) fn call(&mut self, name: Name) -> Result<ExprKind> {
+        self.tables.push([&name.name, "()"].concat());
         let mut call = Box::new(Call { name, star: self.expect("(")?.eat("*"), ..Call::default() });
         if !call.star && !self.sees(")") {
             call.distinct = !self.eat("all") && self.eat("distinct");

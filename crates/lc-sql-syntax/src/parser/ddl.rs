@@ -6,19 +6,17 @@ use lc_sql_types::{Error, Result, SqlState};
 
 use super::{Parser, name_from};
 use crate::ast::{
-    CreateIndex, CreateView, Ddl, Expr, ExprKind, IndexElement, Name, NamedOption, ObjectKind, Pos, RoleName,
-    SequenceOption,
+    AlterAction, ColumnDef, CreateDomain, CreateIndex, CreateView, Ddl, Expr, ExprKind, Ident, IndexElement, Name,
+    NamedOption, ObjectKind, Pos, RoleName, SequenceOption,
 };
 use crate::{syntax_error, unsupported};
 
 #[rustfmt::skip]
 const UNSUPPORTED_OBJECTS: &[&str] = &[
-    "access method", "aggregate", "cast", "collation", "constraint trigger", "conversion", "database",
-    "default conversion", "domain", "event trigger", "extension", "foreign data wrapper",
-    "foreign table", "function", "group", "language", "large object", "materialized view", "operator", "owned",
-    "policy", "procedural language", "procedure", "publication", "recursive view", "role", "routine", "rule", "server",
-    "statistics", "subscription", "system", "tablespace", "text search", "transform", "trigger", "trusted", "unlogged",
-    "user",
+    "access method", "cast", "collation", "conversion", "database", "default conversion", "event trigger",
+    "foreign data wrapper", "foreign table", "group", "language", "large object", "operator", "owned",
+    "procedural language", "publication", "recursive view", "role", "rule", "server", "subscription", "system",
+    "tablespace", "text search", "transform", "trusted", "user",
 ];
 
 impl Parser<'_> {
@@ -31,29 +29,38 @@ impl Parser<'_> {
             ("view", ObjectKind::View),
             ("type", ObjectKind::Type),
             ("schema", ObjectKind::Schema),
+            ("domain", ObjectKind::Domain),
+            ("extension", ObjectKind::Extension),
+            ("statistics", ObjectKind::Statistics),
+            ("materialized view", ObjectKind::MaterializedView),
+            ("function", ObjectKind::Function),
+            ("procedure", ObjectKind::Procedure),
+            ("aggregate", ObjectKind::Aggregate),
+            ("routine", ObjectKind::Routine),
+            ("trigger", ObjectKind::Trigger),
+            ("policy", ObjectKind::Policy),
         ])
     }
 
     pub(super) fn object_name(&mut self, kind: ObjectKind) -> Result<Name> {
         match kind {
-            ObjectKind::Schema => Ok(Name { pos: self.pos(), name: self.identifier()?, ..Name::default() }),
+            ObjectKind::Schema | ObjectKind::Extension => {
+                Ok(Name { pos: self.pos(), name: self.identifier()?, ..Name::default() })
+            }
             _ => self.name(),
         }
     }
 
     pub(super) fn create(&mut self) -> Result<Ddl> {
         let or_replace = self.eat("or replace");
-        let temporary =
-            self.eat_any(&["temp", "temporary", "local temp", "local temporary", "global temp", "global temporary"]);
+        let temporary = self.persistence();
         self.refuse("CREATE", UNSUPPORTED_OBJECTS)?;
+        self.refuse("CREATE", &["materialized view"])?;
         match self.text() {
-            "view" => {
-                let (name, columns) = (self.skip().name()?, self.optional_tuple(Self::identifier)?);
-                self.refuse("CREATE VIEW ...", &["with"])?;
-                let query = self.expect("as")?.query()?;
-                self.refuse("", &["with check option", "with local check option", "with cascaded check option"])?;
-                Ok(Ddl::CreateView(CreateView { name, or_replace, temporary, columns, query }))
-            }
+            "view" => self.skip().create_view(or_replace, temporary),
+            "function" | "procedure" if !temporary => self.create_function(or_replace),
+            "aggregate" if !temporary => self.skip().create_aggregate(or_replace),
+            "trigger" | "constraint" if !temporary => self.create_trigger(or_replace),
             _ if or_replace => Err(self.unexpected()),
             "table" => self.skip().create_table(temporary),
             "sequence" => {
@@ -62,15 +69,81 @@ impl Parser<'_> {
             }
             _ if temporary => Err(self.unexpected()),
             "schema" => self.skip().create_schema(),
+            "domain" => self.skip().create_domain(),
+            "extension" => self.skip().create_extension(),
+            "statistics" => self.skip().create_statistics(),
+            "policy" => self.skip().policy(true).map(Ddl::CreatePolicy),
             "type" => {
                 let name = self.skip().name()?;
-                if !self.eat("as enum") {
-                    return Err(unsupported("CREATE TYPE without AS ENUM", self.pos()));
+                if self.sees("as (") {
+                    let columns = self.skip().unless("( )", |p| p.tuple(Self::attribute))?.unwrap_or_default();
+                    return Ok(Ddl::CreateComposite { name, columns });
+                } else if !self.eat("as enum") {
+                    return Err(unsupported("a base type or range type", self.pos()));
                 }
                 Ok(Ddl::CreateEnum { name, labels: self.unless("( )", |p| p.tuple(Self::string))?.unwrap_or_default() })
             }
             _ => self.create_index().map(Ddl::CreateIndex),
         }
+    }
+
+    fn create_view(&mut self, or_replace: bool, temporary: bool) -> Result<Ddl> {
+        let (name, columns) = (self.name()?, self.optional_tuple(Self::identifier)?);
+        let mut options = self.after("with", |p| p.tuple(Self::storage_option))?.unwrap_or_default();
+        let (query, pos) = (self.expect("as")?.query()?, self.pos());
+        if self.eat("with") {
+            let value =
+                Some(self.choose(&[("local", "local"), ("cascaded", "cascaded")]).unwrap_or("cascaded").to_owned());
+            self.expect("check option")?;
+            options.push(NamedOption { name: "check_option".to_owned(), value, columns: Vec::new(), pos });
+        }
+        Ok(Ddl::CreateView(CreateView { name, or_replace, temporary, columns, options, query }))
+    }
+
+    /// A field of a composite type.
+    pub(super) fn attribute(&mut self) -> Result<ColumnDef> {
+        let (name, ty, collation) = (self.ident()?, self.type_name()?, self.column_collation()?);
+        Ok(ColumnDef {
+            name,
+            ty,
+            collation,
+            not_null: false,
+            default: None,
+            identity: None,
+            generated: None,
+            hidden: false,
+        })
+    }
+
+    fn create_domain(&mut self) -> Result<Ddl> {
+        let (name, mut constraints) = (self.name()?, Vec::new());
+        self.eat("as");
+        let value = self.column_named(Ident { name: "value".to_owned(), pos: name.pos }, &mut constraints)?;
+        if value.identity.is_some() || value.generated.is_some() || value.hidden {
+            return Err(syntax_error("a domain can have only a default, NOT NULL and CHECK", name.pos));
+        }
+        Ok(Ddl::CreateDomain(Box::new(CreateDomain { value, name, constraints })))
+    }
+
+    /// Each extension has one version, which has the functions of the earlier ones.
+    fn create_extension(&mut self) -> Result<Ddl> {
+        let (if_not_exists, name, mut schema) = (self.eat("if not exists"), self.identifier()?, None);
+        self.eat("with");
+        while !self.at_end() {
+            match self.one_of(&[("schema", 0), ("version", 1), ("cascade", 2)])? {
+                0 => schema = Some(self.identifier()?),
+                1 => drop(self.option_value()?),
+                _ => {}
+            }
+        }
+        Ok(Ddl::CreateExtension { name, if_not_exists, schema })
+    }
+
+    fn create_statistics(&mut self) -> Result<Ddl> {
+        let (if_not_exists, name) = (self.eat("if not exists"), self.name()?);
+        self.optional_tuple(|p| p.one_of(&[("ndistinct", ()), ("dependencies", ()), ("mcv", ())]))?;
+        let columns = self.expect("on")?.list(Self::expr)?;
+        Ok(Ddl::CreateStatistics { name, if_not_exists, columns, table: self.expect("from")?.name()? })
     }
 
     fn create_schema(&mut self) -> Result<Ddl> {
@@ -203,7 +276,15 @@ impl Parser<'_> {
     pub(super) fn drop_objects(&mut self) -> Result<Ddl> {
         let kind = self.object_kind("DROP")?;
         let concurrently = kind == ObjectKind::Index && self.eat("concurrently");
-        let (if_exists, names) = (self.eat("if exists"), self.list(|p| p.object_name(kind))?);
+        let if_exists = self.eat("if exists");
+        if kind.is_routine() {
+            let names = self.list(Self::routine_name)?;
+            return Ok(Ddl::DropRoutines { kind, names, if_exists, cascade: self.cascade() });
+        } else if matches!(kind, ObjectKind::Trigger | ObjectKind::Policy) {
+            let (name, table, _) = (self.identifier()?, self.expect("on")?.name()?, self.cascade());
+            return Ok(Ddl::DropMember { kind, table, name, if_exists });
+        }
+        let names = self.list(|p| p.object_name(kind))?;
         Ok(Ddl::Drop { kind, names, if_exists, cascade: self.cascade(), concurrently })
     }
 
@@ -218,10 +299,19 @@ impl Parser<'_> {
         let (kind, name, member) = if let Some((table, column)) = self.after("column", Self::table_and_column)? {
             (ObjectKind::Column, table, Some(column))
         } else if let Some(constraint) = self.after("constraint", Self::identifier)? {
-            (ObjectKind::Constraint, self.expect("on")?.name()?, Some(constraint))
+            self.expect("on")?.eat("domain");
+            (ObjectKind::Constraint, self.name()?, Some(constraint))
         } else {
             let kind = self.object_kind("COMMENT ON")?;
-            (kind, self.object_name(kind)?, None)
+            if kind.is_routine() {
+                let name = self.routine_name()?;
+                let action = AlterAction::Comment(self.expect("is")?.unless("null", Self::string)?);
+                return Ok(Ddl::AlterRoutine { kind, name, action });
+            }
+            let is_member = matches!(kind, ObjectKind::Trigger | ObjectKind::Policy);
+            let member =
+                is_member.then(|| self.identifier().and_then(|it| self.expect("on").map(|_| it))).transpose()?;
+            (kind, self.object_name(kind)?, member)
         };
         Ok(Ddl::Comment { kind, name, member, text: self.expect("is")?.unless("null", Self::string)? })
     }

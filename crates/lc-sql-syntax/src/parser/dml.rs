@@ -4,8 +4,9 @@ use lc_sql_types::Result;
 
 use super::Parser;
 use crate::ast::{
-    Alias, Assignment, ConflictAction, ConflictTarget, Copy, CopySource, Delete, Expr, ExprKind, Insert, NamedOption,
-    OnConflict, Overriding, Statement, TableRef, Target, Update, With,
+    Alias, Assignment, ConflictAction, ConflictTarget, Copy, CopySource, Delete, Expr, ExprKind, Insert, Merge,
+    MergeAction, MergeWhen, NamedOption, OnConflict, Overriding, Query, QueryBody, Statement, TableRef, Target, Update,
+    With,
 };
 use crate::lexer::Kind;
 use crate::{syntax_error, unsupported};
@@ -20,7 +21,7 @@ impl Parser<'_> {
                 "update" => p.skip().update(with).map(Statement::Update),
                 "delete" => p.expect("delete from")?.delete(with, false).map(Statement::Delete),
                 "erase" => p.expect("erase from")?.delete(with, true).map(Statement::Delete),
-                "merge" => Err(unsupported("MERGE", p.pos())),
+                "merge" => p.expect("merge into")?.merge(with).map(Statement::Merge),
                 _ => p.query_after(with, pos).map(Statement::Query),
             }
         })
@@ -35,8 +36,7 @@ impl Parser<'_> {
                 _ => p.ident(),
             })?,
         };
-        let kinds = [("system value", Overriding::System), ("user value", Overriding::User)];
-        let overriding = self.after("overriding", |p| p.one_of(&kinds))?;
+        let overriding = self.overriding()?;
         let defaults = columns.is_empty() && overriding.is_none() && self.eat("default values");
         let source = if defaults { None } else { Some(self.query()?) };
         let on_conflict = self.sees("on").then(|| self.on_conflict()).transpose()?;
@@ -82,6 +82,49 @@ impl Parser<'_> {
         }))
     }
 
+    fn merge(&mut self, with: Option<With>) -> Result<Box<Merge>> {
+        let (table, source) = (self.changed_table()?, self.expect("using")?.joins()?);
+        let (condition, mut clauses) = (self.expect("on")?.expr()?, Vec::<MergeWhen>::new());
+        while clauses.is_empty() || self.sees("when") {
+            let pos = self.pos();
+            let is_matched = self.one_of(&[("when matched", true), ("when not matched", false)])?;
+            if clauses.iter().any(|earlier| earlier.is_matched == is_matched && earlier.condition.is_none()) {
+                return Err(syntax_error("unreachable WHEN clause specified after unconditional WHEN clause", pos));
+            }
+            let condition = self.after("and", Self::expr)?;
+            let action = match self.expect("then")?.text() {
+                "update" if is_matched => MergeAction::Update(self.skip().assignments()?),
+                "delete" if is_matched => self.expect("delete").map(|_| MergeAction::Delete)?,
+                "insert" if !is_matched => MergeAction::Insert(self.skip().merged_insert(table.clone())?),
+                _ => self.expect("do nothing").map(|_| MergeAction::Nothing)?,
+            };
+            clauses.push(MergeWhen { is_matched, condition, action });
+        }
+        Ok(Box::new(Merge { with, table, source, condition, clauses }))
+    }
+
+    fn merged_insert(&mut self, table: TableRef) -> Result<Box<Insert>> {
+        let columns = self.optional_tuple(Self::ident)?;
+        let overriding = self.overriding()?;
+        let row = self.unless("default values", |p| p.expect("values")?.tuple(Self::expr))?;
+        let source = row.map(|row| Box::new(Query::new(QueryBody::Values(vec![row]))));
+        Ok(Box::new(Insert {
+            with: None,
+            table,
+            columns,
+            overriding,
+            source,
+            on_conflict: None,
+            returning: Vec::new(),
+        }))
+    }
+
+    fn overriding(&mut self) -> Result<Option<Overriding>> {
+        self.after("overriding", |p| {
+            p.one_of(&[("system value", Overriding::System), ("user value", Overriding::User)])
+        })
+    }
+
     fn changed_table(&mut self) -> Result<TableRef> {
         let name = self.relation()?;
         Ok(TableRef { name, alias: if self.sees("set") { None } else { self.alias_name()?.map(plain_alias) } })
@@ -124,9 +167,11 @@ impl Parser<'_> {
     }
 
     fn target(&mut self) -> Result<Target> {
-        let target = Target { column: self.ident()?, subscripts: self.subscripts()? };
-        if self.sees(".") {
-            Err(unsupported("a qualified name as the target of SET", target.column.pos))
+        let (column, field) = (self.ident()?, self.after(".", Self::label)?);
+        let target =
+            Target { column, subscripts: if field.is_none() { self.subscripts()? } else { Vec::new() }, field };
+        if self.sees(".") || self.sees("[") {
+            Err(unsupported("a part of a part of a column as the target of SET", target.column.pos))
         } else {
             Ok(target)
         }

@@ -12,7 +12,7 @@ use crate::ast::{
     With,
 };
 use crate::lexer::Kind;
-use crate::{syntax_error, unsupported};
+use crate::syntax_error;
 
 impl Parser<'_> {
     pub(crate) fn query(&mut self) -> Result<Box<Query>> {
@@ -30,6 +30,10 @@ impl Parser<'_> {
         if let Some(with) = with {
             set_once(&mut query.with, with, "WITH", pos)?;
         }
+        self.query_tail(query)
+    }
+
+    pub(super) fn query_tail(&mut self, mut query: Box<Query>) -> Result<Box<Query>> {
         if self.sees("order") {
             if !query.order_by.is_empty() {
                 return Err(syntax_error("multiple ORDER BY clauses not allowed", self.peek(2).pos));
@@ -86,7 +90,7 @@ impl Parser<'_> {
         Ok(Box::new(Query::new(body)))
     }
 
-    fn select(&mut self) -> Result<Box<Select>> {
+    pub(super) fn select(&mut self) -> Result<Box<Select>> {
         let mut select = Box::<Select>::default();
         if !self.eat("all") && self.eat("distinct") {
             select.distinct = self.after("on", |p| p.tuple(Self::expr))?.map_or(Distinct::Rows, Distinct::On);
@@ -96,7 +100,7 @@ impl Parser<'_> {
         if select.distinct != Distinct::No || !(clause || self.at_end() || self.sees(")")) {
             select.items = self.list(Self::select_item)?;
         }
-        self.refuse("SELECT", &["into"])?;
+        self.select_into()?;
         select.from = self.sources("from")?;
         self.select_as_of()?;
         select.filter = self.after("where", Self::expr)?;
@@ -188,7 +192,7 @@ impl Parser<'_> {
         self.list_after(keyword, |p| p.deepen().and_then(|()| p.joins()))
     }
 
-    fn joins(&mut self) -> Result<FromItem> {
+    pub(super) fn joins(&mut self) -> Result<FromItem> {
         self.nested(|p| {
             let mut left = p.source()?;
             while matches!(p.text(), "join" | "inner" | "left" | "right" | "full" | "cross" | "natural") {
@@ -279,13 +283,11 @@ impl Parser<'_> {
     }
 
     fn function_source(&mut self, calls: Vec<Expr>, lateral: bool) -> Result<FromItem> {
-        let calls = calls.into_iter().flat_map(split_unnest).collect();
+        let calls: Vec<_> = calls.into_iter().flat_map(split_unnest).collect();
         let ordinality = self.eat("with ordinality");
-        if self.sees("as (") {
-            return Err(unsupported("a column definition list without an alias", self.pos()));
-        }
+        let unnamed = self.sees("as (").then(|| self.skip()).map(|_| calls[0].column_name().to_owned());
         let mut function = FromFunction { calls, lateral, ordinality, alias: None, column_types: Vec::new() };
-        if let Some(name) = self.alias_name()? {
+        if let Some(name) = if unnamed.is_some() { unnamed } else { self.alias_name()? } {
             let columns;
             (columns, function.column_types) = match self.peek(2).text {
                 "," | ")" => (self.optional_tuple(Self::identifier)?, Vec::new()),

@@ -67,8 +67,8 @@ impl Parser<'_> {
             "vacuum" | "analyze" | "analyse" => self.vacuum()?,
             "unlisten" => Statement::Unlisten(self.skip().unless("*", Self::identifier)?),
             "checkpoint" => self.expect("checkpoint").map(|_| Statement::Checkpoint)?,
-            word @ ("call" | "cluster" | "do" | "import" | "listen" | "load" | "notify" | "reassign" | "refresh"
-            | "security") => {
+            "listen" | "notify" | "call" | "do" => self.code_statement()?,
+            word @ ("cluster" | "import" | "load" | "reassign" | "refresh" | "security") => {
                 return Err(unsupported(&word.to_ascii_uppercase(), self.pos()));
             }
             _ => self.preparable()?,

@@ -4,8 +4,8 @@ use lc_sql_types::Result;
 
 use super::Parser;
 use crate::ast::{
-    ColumnDef, Constraint, ConstraintKind, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Identity,
-    KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction,
+    ColumnDef, Constraint, ConstraintKind, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Ident, Identity,
+    KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction, Statement,
 };
 use crate::{syntax_error, unsupported};
 
@@ -49,6 +49,47 @@ impl Parser<'_> {
         }))
     }
 
+    pub(super) fn select_into(&mut self) -> Result<()> {
+        let pos = self.pos();
+        if self.eat("into") {
+            let temporary = self.persistence();
+            self.eat("table");
+            let name = self.name()?;
+            if self.depth > 1 || self.into.replace((name, temporary)).is_some() {
+                return Err(syntax_error("SELECT ... INTO is not allowed here", pos));
+            }
+        }
+        Ok(())
+    }
+
+    /// Turns `SELECT … INTO` into `CREATE TABLE AS`.
+    pub(super) fn place_into(&mut self, statement: Statement) -> Result<Statement> {
+        match (self.into.take(), statement) {
+            (None, statement) => Ok(statement),
+            (Some((name, temporary)), Statement::Query(query)) => {
+                let (columns, options, on_commit, if_not_exists) = Default::default();
+                let table = CreateTableAs {
+                    name,
+                    if_not_exists,
+                    temporary,
+                    columns,
+                    options,
+                    query,
+                    with_data: true,
+                    on_commit,
+                };
+                Ok(Statement::Ddl(Box::new(Ddl::CreateTableAs(table))))
+            }
+            (Some((name, _)), _) => Err(syntax_error("SELECT ... INTO is not allowed here", name.pos)),
+        }
+    }
+
+    /// Whether the next words ask for a temporary object. An `UNLOGGED` one is as durable as any other.
+    pub(super) fn persistence(&mut self) -> bool {
+        !self.eat("unlogged")
+            && self.eat_any(&["temp", "temporary", "local temp", "local temporary", "global temp", "global temporary"])
+    }
+
     fn like(&mut self, at: usize) -> Result<Like> {
         let (table, mut including) = (self.name()?, Vec::new());
         while let Some(include) = self.choose(&[("including", true), ("excluding", false)]) {
@@ -70,7 +111,12 @@ impl Parser<'_> {
     }
 
     pub(super) fn column(&mut self, constraints: &mut Vec<Constraint>) -> Result<ColumnDef> {
-        let (name, ty) = (self.ident()?, self.type_name()?);
+        let name = self.ident()?;
+        self.column_named(name, constraints)
+    }
+
+    pub(super) fn column_named(&mut self, name: Ident, constraints: &mut Vec<Constraint>) -> Result<ColumnDef> {
+        let ty = self.type_name()?;
         let mut column = ColumnDef {
             name,
             ty,
@@ -82,7 +128,7 @@ impl Parser<'_> {
             hidden: false,
         };
         let mut nullable = false;
-        self.refuse("", &["compression"])?;
+        self.after("compression", Self::label)?;
         while !matches!(self.text(), "," | ")" | ";" | "") {
             let (pos, name) = (self.pos(), self.after("constraint", Self::identifier)?);
             let conflict = |what, column: &ColumnDef| {

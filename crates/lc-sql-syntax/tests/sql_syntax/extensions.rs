@@ -63,7 +63,6 @@ fn a_clause_that_cannot_take_effect_is_refused() {
         ("ALTER INDEX i CONFIGURE ZONE DISCARD", unsupported),
         ("ALTER TABLE t CONFIGURE ZONE USING constraints = '', constraints = ''", wrong),
         ("CREATE USER u LOGIN NOLOGIN", wrong),
-        ("GRANT SELECT (a) ON t TO u", unsupported),
         ("GRANT ALL ON t TO u WITH GRANT OPTION", unsupported),
     ] {
         let text = text.replace('@', "AS OF SYSTEM TIME");

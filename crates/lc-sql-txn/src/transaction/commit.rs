@@ -35,6 +35,7 @@ impl Transaction {
             return Err(not_serializable("a failed write"));
         }
         self.progress.borrow_mut().savepoints.clear();
+        self.number_notifications()?;
         self.progress.borrow_mut().created.values_mut().for_each(NewStorage::forget_readers);
         let (written, size) = (self.buffer.borrow().partitions(), self.buffer.borrow().size());
         let bytes_max = self.spill.get().map_or(usize::MAX, |spill| spill.memory_bytes).min(FILL_BEFORE_COMMIT_BYTES);

@@ -14,8 +14,8 @@ use crate::{LockMode, LockName, LockWait, Partition};
 pub(super) struct SessionLocks {
     /// The number of times that each was taken; never 0.
     counts: BTreeMap<Lock, u64>,
-    /// While a statement may run again: the earlier counts that it has changed. All these locks stay held meanwhile.
-    before: Option<BTreeMap<Lock, u64>>,
+    /// For each nested statement that may run again: the earlier counts that it has changed. All these locks stay held meanwhile.
+    before: Vec<BTreeMap<Lock, u64>>,
 }
 
 impl Transaction {
@@ -49,14 +49,23 @@ impl Transaction {
 
     /// Call this before a run of a statement that may have to run again, and [`Transaction::end_attempt`] after it.
     pub fn begin_attempt(&self) {
-        self.session_locks.borrow_mut().before.get_or_insert_default();
+        self.session_locks.borrow_mut().before.push(BTreeMap::new());
     }
 
     /// Keeps or undoes what the run has done to the session's locks.
     pub fn end_attempt(&self, is_kept: bool) {
-        let before = self.session_locks.borrow_mut().before.take();
+        let before = self.session_locks.borrow_mut().before.pop();
         for (lock, earlier) in before.unwrap_or_default() {
+            if let Some(outer) = self.session_locks.borrow_mut().before.last_mut() {
+                outer.entry(lock.clone()).or_insert(earlier);
+            }
             self.set_session_count(&lock, if is_kept { self.session_count(&lock) } else { earlier });
+        }
+    }
+
+    pub(super) fn end_all_attempts(&self) {
+        while !self.session_locks.borrow().before.is_empty() {
+            self.end_attempt(true);
         }
     }
 
@@ -81,7 +90,7 @@ impl Transaction {
     fn set_session_count(&self, lock: &Lock, count: u64) {
         let SessionLocks { counts, before } = &mut *self.session_locks.borrow_mut();
         let earlier = if count == 0 { counts.remove(lock) } else { counts.insert(lock.clone(), count) };
-        match before {
+        match before.last_mut() {
             Some(before) => _ = before.entry(lock.clone()).or_insert(earlier.unwrap_or(0)),
             None if count == 0 => self.give_up(Partition::MAIN, lock, true),
             None => {}

@@ -1,5 +1,5 @@
 //! The work that no client waits for: ending deadlocks, recovering the locks of failed coordinators, folding overlays,
-//! and deleting garbage.
+//! and deleting garbage and expired notifications.
 
 use lc_sql_types::Result;
 
@@ -17,6 +17,8 @@ impl Transaction {
         for partition in self.partitions().unwrap_or_default().iter() {
             if self.place(partition).is_ok_and(|place| place.is_primary) {
                 has_more |= self.maintain_overlay(partition) == Ok(true);
+                self.end();
+                _ = self.expire_notifications(partition);
                 self.end();
             }
         }

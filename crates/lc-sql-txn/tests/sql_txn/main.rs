@@ -89,5 +89,5 @@ fn row_count(session: &Transaction, snapshot: &Snapshot, map: StorageId) -> usiz
 }
 
 fn code<T>(outcome: Result<T>) -> &'static str {
-    outcome.map_or_else(|error| error.state.code(), |_| "ok")
+    outcome.map_or_else(|error| error.state.known_code().unwrap(), |_| "ok")
 }

@@ -6,10 +6,10 @@ use super::math::float_sum;
 use super::{Accumulator, Call, Definition, FLOATS, INTEGERS, aggregate, bytes, json, ok};
 use crate::json::convert::{write_member, write_value};
 use crate::value::check_size;
-use crate::{Numeric, Result, Type, Value, utf8};
+use crate::{Array, Numeric, Result, Type, Value, utf8};
 
 const ORDERED: &str = "int2 int4 int8 float4 float8 numeric oid text bpchar date time timetz timestamp timestamptz \
-    interval inet anyarray anyenum";
+    interval inet anyarray anyenum tid xid8 citext";
 
 pub(super) const TABLE: &[Definition] = &[
     aggregate("count", "(any?) int8", || Box::new(Count(0))),
@@ -142,15 +142,27 @@ struct Elements {
 impl Accumulator for Elements {
     fn add(&mut self, call: &Call, args: &[Value]) -> Result<()> {
         if call.types[0].is_array() {
-            return Err(crate::array::multidimensional());
+            let shape = |array: &Value| array.as_array().map(Array::dimensions);
+            match self.items.first() {
+                _ if args[0].is_null() => bail!(NULL_VALUE_NOT_ALLOWED, "cannot accumulate null arrays"),
+                None if shape(&args[0])?.is_empty() => bail!(ARRAY_SUBSCRIPT_ERROR, "cannot accumulate empty arrays"),
+                Some(first) if shape(first)? != shape(&args[0])? => {
+                    bail!(ARRAY_SUBSCRIPT_ERROR, "cannot accumulate arrays of different dimensionality")
+                }
+                _ => {}
+            }
         }
         self.items.push(args[0].clone());
         self.bytes += args[0].memory_bytes();
         check_size(self.bytes)
     }
 
-    fn finish(&self, _: &Call) -> Result<Value> {
-        ok((!self.items.is_empty()).then(|| Value::array(self.items.clone())))
+    fn finish(&self, call: &Call) -> Result<Value> {
+        match &self.items[..] {
+            [] => Ok(Value::Null),
+            arrays if call.types[0].is_array() => Array::stack(arrays),
+            items => Ok(Value::array(items.to_vec())),
+        }
     }
 
     fn memory_bytes(&self) -> usize {

@@ -49,7 +49,7 @@ impl Comparison {
 }
 
 const ORDERED: &str = "int4 int8 text int2 bool float4 float8 numeric bpchar name char bytea oid oidvector uuid date \
-    time timetz timestamp timestamptz interval inet jsonb anyarray anyenum record";
+    time timetz timestamp timestamptz interval inet jsonb anyarray anyenum record tid xid8 citext";
 /// Different types are compared directly only if they share a variant of `Value`.
 const PAIRS: &str = "($, $) bool; (int2, int4) bool; (int2, int8) bool; (int4, int2) bool; (int4, int8) bool; \
     (int8, int2) bool; (int8, int4) bool; (float4, float8) bool; (float8, float4) bool; \

@@ -198,6 +198,11 @@ fn build_object(call: &Call, args: &[Value]) -> Result<Value> {
 }
 
 fn object_from_arrays(call: &Call, args: &[Value]) -> Result<Value> {
+    match (&args[0].as_array()?.inner[..], args.get(1)) {
+        ([crate::Dimension { length: 2, .. }], None) => {}
+        ([], values) if values.is_none_or(|it| it.as_array().is_ok_and(|it| it.inner.is_empty())) => {}
+        _ => bail!(ARRAY_SUBSCRIPT_ERROR, "the array must have one dimension, or two columns"),
+    }
     let flat: Vec<Value> = match (items(&args[0]), args.get(1).map(items)) {
         (flat, None) if flat.len().is_multiple_of(2) => flat.to_vec(),
         (keys, Some(values)) if keys.len() == values.len() => {

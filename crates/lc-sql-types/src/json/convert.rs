@@ -3,7 +3,7 @@
 use super::document::Document;
 use super::write_string;
 use crate::value::check_size;
-use crate::{Environment, Result, Type, Value, time};
+use crate::{Array, Environment, Result, Type, Value, time};
 
 /// Appends what `to_json` returns. `comma` separates the children of the outermost array or record.
 pub fn write_value(value: &Value, ty: Type, comma: &str, env: &dyn Environment, out: &mut String) -> Result<()> {
@@ -17,10 +17,15 @@ pub fn write_value(value: &Value, ty: Type, comma: &str, env: &dyn Environment, 
         Value::Array(array) => {
             out.push('[');
             for (index, item) in array.items.iter().enumerate() {
-                out.push_str(if index > 0 { comma } else { "" });
+                let lists = array.lists_beginning_at(index);
+                if index > 0 {
+                    out.extend(std::iter::repeat_n(']', lists));
+                    out.push_str(if lists == array.inner.len() { comma } else { "," });
+                }
+                out.extend(std::iter::repeat_n('[', lists));
                 write_value(item, ty.element().unwrap_or(ty), ",", env, out)?;
             }
-            out.push(']');
+            out.extend(std::iter::repeat_n(']', array.inner.len() + 1));
         }
         Value::Record(record) => {
             out.push('{');
@@ -53,7 +58,7 @@ pub(crate) fn write_member(pair: &[Value], types: &[Type], env: &dyn Environment
     match pair {
         [Value::Null, _] => bail!(INVALID_PARAMETER_VALUE, "object key must not be null"),
         [key, value] => {
-            if types[0].is_array() || matches!(types[0], Type::RECORD | Type::JSON | Type::JSONB) {
+            if types[0].is_array() || types[0].is_row() || matches!(types[0], Type::JSON | Type::JSONB) {
                 bail!(INVALID_PARAMETER_VALUE, "key value must be scalar, not array, composite, or json");
             }
             write_string(&scalar_text(key, types[0], env)?, out)?;
@@ -64,23 +69,45 @@ pub(crate) fn write_member(pair: &[Value], types: &[Type], env: &dyn Environment
     }
 }
 
-/// The members of a `json` or `jsonb` object as the given columns, as `json_to_record` returns them.
-pub fn json_to_fields(object: &Value, fields: &[(String, Type)], env: &dyn Environment) -> Result<Vec<Value>> {
-    let members = Document::of(object)?.children("object")?;
-    let field = |(name, ty): &(String, Type)| {
-        members.iter().rfind(|(key, _)| key == name).map_or(Ok(Value::Null), |(_, member)| to_sql(*member, *ty, env))
+/// The members of a `json` or `jsonb` object as the given columns, as `json_to_record` returns them. A missing
+/// member has its value in `base`.
+pub fn json_to_fields(
+    object: &Value,
+    fields: &[(String, Type)],
+    base: &[Value],
+    env: &dyn Environment,
+) -> Result<Vec<Value>> {
+    to_fields(Document::of(object)?, fields, base, env)
+}
+
+fn to_fields(object: Document, fields: &[(String, Type)], base: &[Value], env: &dyn Environment) -> Result<Vec<Value>> {
+    let members = object.children("object")?;
+    let field = |(at, (name, ty)): (usize, &(String, Type))| match members.iter().rfind(|(key, _)| key == name) {
+        Some((_, member)) => to_sql(*member, *ty, env),
+        None => Ok(base.get(at).cloned().into()),
     };
-    fields.iter().map(field).collect()
+    fields.iter().enumerate().map(field).collect()
 }
 
 fn to_sql(document: Document, ty: Type, env: &dyn Environment) -> Result<Value> {
     match (document.kind(), ty) {
         ("null", _) => Ok(Value::Null),
         (_, Type::JSON | Type::JSONB) => Value::from_text(&document.to_json_text()?, ty, env),
-        ("array", _) if ty.is_array() => crate::array::collect(
-            1,
-            document.children("array")?.into_iter().map(|(_, item)| to_sql(item, ty.base(), env)),
-        ),
+        ("array", _) if ty.is_array() => {
+            let items = document.children("array")?;
+            let is_nested =
+                !matches!(ty.base(), Type::JSON | Type::JSONB) && items.iter().any(|it| it.1.kind() == "array");
+            let values = items.into_iter().map(|(_, item)| to_sql(item, if is_nested { ty } else { ty.base() }, env));
+            if is_nested {
+                Array::stack(&values.collect::<Result<Vec<_>>>()?)
+            } else {
+                crate::array::collect(1, values)
+            }
+        }
+        ("object", _) if ty.is_row() => {
+            let fields = env.fields(ty)?;
+            Value::record(fields.clone(), to_fields(document, &fields, &[], env)?)
+        }
         _ => Value::from_text(document.to_text()?.as_str()?, ty, env),
     }
 }

@@ -245,6 +245,7 @@ impl<'a> Parts<'a> {
                 self.civil(year, 1, "1")? + number(day)? - 1
             }
             ([year, month, day], None) if year.len() > 2 => self.civil(year, number(month)?, day)?,
+            ([year, month, day], None) if env.style().year_first => self.civil(year, number(month)?, day)?,
             ([day, month, year], None) if env.style().day_first => self.civil(year, number(month)?, day)?,
             ([month, day, year], None) => self.civil(year, number(month)?, day)?,
             _ => return Err(Invalid::Syntax),

@@ -66,7 +66,11 @@ fn every_overload_can_be_chosen_and_handles_extreme_arguments() {
             let resolved = match functions_named(signature.name) {
                 [] => resolve_operator(signature.name, &types, ENV).unwrap(),
                 all => {
-                    resolve_function(signature.name, all.iter().map(|one| (one, &one.signature)), &types, ENV).unwrap()
+                    // An extension has a namespace of its own.
+                    let near = all.iter().filter(|one| one.extension.is_none() || one.extension == function.extension);
+                    let near =
+                        near.filter(|one| one.extension == function.extension || one.signature.args != signature.args);
+                    resolve_function(signature.name, near.map(|one| (one, &one.signature)), &types, ENV).unwrap()
                 }
             };
             assert_eq!(resolved.function, function);

@@ -35,7 +35,7 @@ fn arrange(call: &ast::Call, mut args: Vec<Expr>) -> Result<Vec<Expr>> {
     Ok(args)
 }
 
-fn refuse_aggregate_syntax(call: &ast::Call) -> Result<()> {
+pub(super) fn refuse_aggregate_syntax(call: &ast::Call) -> Result<()> {
     let clauses = [
         (call.star, "*"),
         (call.distinct, "DISTINCT"),
@@ -59,39 +59,71 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn built_in(&mut self, name: &str, args: Vec<Expr>) -> Result<Expr> {
-        self.apply(&ast::Call { name: ast::Name::new(None, name), ..ast::Call::default() }, args)
+        self.apply(&ast::Call { name: ast::Name::new(Some("pg_catalog"), name), ..ast::Call::default() }, args)
     }
 
     pub(super) fn call(&mut self, call: &ast::Call, pos: u32) -> Result<Expr> {
         let mut args = self.exprs(&call.args)?;
-        if !call.arg_names.is_empty() {
-            args = arrange(call, args).map_err(|error| error.at(pos))?;
+        let mut call = std::borrow::Cow::Borrowed(call);
+        if !call.arg_names.is_empty() && self.cx.schema.functions_named(&call.name.name).next().is_none() {
+            args = arrange(&call, args).map_err(|error| error.at(pos))?;
+            call.to_mut().arg_names.clear();
         }
+        let call = &*call;
         for key in call.order_by.iter().filter(|_| call.within_group) {
             args.push(self.expr(&key.expr)?);
         }
         check_qualifiers(self.cx, &call.name)?;
-        let bound = if call.name.name == "grouping" { self.grouping(call, args) } else { self.apply(call, args) };
+        let bound = match &*call.name.name {
+            "grouping" => self.grouping(call, args),
+            "json_populate_record"
+            | "jsonb_populate_record"
+            | "json_populate_recordset"
+            | "jsonb_populate_recordset" => self.populated_record(call, args),
+            _ => self.apply(call, args),
+        };
         bound.map_err(|error| at_call(error, pos))
     }
 
-    fn apply(&mut self, call: &ast::Call, mut args: Vec<Expr>) -> Result<Expr> {
-        let name = &*call.name.name;
-        let resolved = Callable::resolve(self.cx, call, args.iter().map(|arg| arg.ty).collect());
-        let Resolved { function: callable, args: mut types, result } = match (resolved, &args[..]) {
+    pub(super) fn converted_arguments(
+        &mut self,
+        call: &ast::Call,
+        args: Vec<Expr>,
+        mut types: Vec<Type>,
+    ) -> Result<(Vec<Expr>, Vec<Type>)> {
+        if let Some(last) = types.last_mut().filter(|_| call.variadic) {
+            *last = last.array();
+        }
+        Ok((self.convert_all(args, &types)?, types))
+    }
+
+    pub(super) fn apply(&mut self, call: &ast::Call, mut args: Vec<Expr>) -> Result<Expr> {
+        let (name, is_stored) = (&*call.name.name, self.is_stored || !self.views.is_empty());
+        if name == "pg_listening_channels" && args.is_empty() && is_built_in(&call.name) {
+            // A routine cannot return a set.
+            let channels = self.built_in("_pg_listening_channels", args)?;
+            return self.built_in("unnest", vec![channels]);
+        }
+        let resolved = Callable::resolve(self.cx, call, args.iter().map(|arg| arg.ty).collect(), is_stored);
+        let Resolved { function: callable, args: types, result } = match (resolved, &args[..]) {
             (Err(error), [arg]) if is_built_in(&call.name) => {
                 // A type's name can be called like a function.
-                let ty = Type::from_name(name).filter(|ty| Cast::find(arg.ty, *ty).is_some()).ok_or(error)?;
+                let ty =
+                    Type::from_name(name).filter(|ty| ty.extension().is_none() && Cast::find(arg.ty, *ty).is_some());
+                let ty = ty.ok_or(error)?;
                 refuse_aggregate_syntax(call)?;
                 return self.cast(args.remove(0), (ty, -1), 0);
             }
             (resolved, _) => resolved?,
         };
-        if let Some(last) = types.last_mut().filter(|_| call.variadic) {
-            *last = last.array();
+        if let Some((oid, dependencies)) = callable.definition(self.cx).zip(self.own_dependencies()) {
+            dependencies.calls.push((call.name.pos.0, oid));
         }
-        let args = self.convert_all(args, &types)?;
+        let (args, types) = self.converted_arguments(call, args, types)?;
         let op = match callable {
+            Callable::Stored(function, order) => {
+                return self.stored_call(call, function, &order, args).and_then(|expr| self.allowed_here(expr));
+            }
             Callable::Window(function) => return self.window_call(call, function.clone(), args, result),
             Callable::Routine(routine) => {
                 self.effects.calls_primary |= routine.needs_primary;
@@ -108,7 +140,11 @@ impl Binder<'_, '_> {
             },
         };
         refuse_aggregate_syntax(call)?;
-        let expr = Expr::new(op, args, result).at(0);
+        self.allowed_here(Expr::new(op, args, result))
+    }
+
+    fn allowed_here(&self, call: Expr) -> Result<Expr> {
+        let expr = call.at(0);
         if expr.returns_set()
             && !matches!(self.level.clause, Clause::Select | Clause::GroupBy | Clause::FromFunction | Clause::InsertRow)
         {

@@ -3,35 +3,45 @@
 use std::mem;
 
 use lc_sql_syntax::ast;
-use lc_sql_types::{Cast, Coercion, Collation, Result, Type, TypeKind, Value, bail, can_cast, common_type, error};
+use lc_sql_types::{
+    Cast, Coercion, Collation, Environment, Result, Type, TypeKind, Value, bail, can_cast, common_type, error,
+};
 
 use super::Binder;
 use super::collation::check_explicit;
 use crate::context::Context;
 use crate::plan::{Derivation, Expr, Op};
+use crate::schema::Declared;
+use crate::system::PG_CATALOG;
 
 /// The protocol counts parameters in 16 bits.
 const PARAMETERS_MAX: usize = 65535;
 
 /// PostgreSQL's types that Lightcone lacks.
 const UNSUPPORTED_TYPES: &str = "bit varbit money xml macaddr macaddr8 point line lseg box path polygon circle \
-    tsvector tsquery jsonpath pg_lsn tid cid xid8 regconfig int4range int8range numrange tsrange tstzrange daterange \
+    tsvector tsquery jsonpath pg_lsn cid regconfig regdictionary int4range int8range numrange tsrange tstzrange daterange \
     int4multirange int8multirange nummultirange tsmultirange tstzmultirange datemultirange txid_snapshot pg_snapshot \
-    cstring";
+    event_trigger anyrange anymultirange anycompatiblenonarray anycompatiblerange anycompatiblemultirange";
 
-/// A type and its modifier.
+/// The type of the values of a named type, and its modifier.
 pub(crate) fn resolve_type(cx: &Context, written: &ast::TypeName) -> Result<(Type, i32)> {
+    resolve_declared(cx, written).map(|declared| (declared.ty, declared.typmod))
+}
+
+pub(crate) fn resolve_declared(cx: &Context, written: &ast::TypeName) -> Result<Declared> {
     let ast::Name { schema, name, pos, .. } = &written.name;
     check_qualifiers(cx, &written.name)?;
-    let built_in = if is_built_in(&written.name) { Type::from_name(name) } else { None };
-    let find_enum = |name| {
-        cx.schema.find_enum(cx.session.search_path(), schema.as_deref(), name).map(|found| Type::enumeration(found.oid))
+    let exists = |ty: &Type| {
+        ty.extension().is_none_or(|it| cx.schema.extension(it).is_some_and(|it| it.namespace == PG_CATALOG))
     };
-    let found = built_in.or_else(|| find_enum(name)).or_else(|| find_enum(name.strip_prefix('_')?).map(Type::array));
+    let built_in = if is_built_in(&written.name) { Type::from_name(name).filter(exists) } else { None };
+    let find = |name| cx.schema.find_type(cx.session.search_path(), schema.as_deref(), name);
+    let found = built_in.or_else(|| find(name)).or_else(|| find(name.strip_prefix('_')?).map(Type::array));
     match found {
         Some(ty) if !written.array || ty.array().oid() != 0 => {
             let typmod = ty.base().typmod(&written.modifiers).map_err(|error| error.at(pos.0))?;
-            Ok((if written.array { ty.array() } else { ty }, typmod))
+            let declared = cx.schema.declared(if written.array { ty.array() } else { ty }, typmod);
+            declared.ok_or_else(|| error!(FEATURE_NOT_SUPPORTED, "an array of a domain over an array is not supported"))
         }
         _ if UNSUPPORTED_TYPES.split(' ').any(|known| known == name) => {
             Err(error!(FEATURE_NOT_SUPPORTED, "type \"{name}\" is not supported").at(pos.0))
@@ -72,6 +82,9 @@ fn apply_typmod(expr: Expr, typmod: i32, explicit: bool) -> Expr {
 
 impl Binder<'_, '_> {
     pub(super) fn parameter(&mut self, number: u32, pos: u32) -> Result<Expr> {
+        if self.names.is_some() && (1..=self.parameters.len()).contains(&(number as usize)) {
+            return self.variable_in_slot(number as usize - 1);
+        }
         let limit = if self.accepts_more_parameters { PARAMETERS_MAX } else { self.parameters.len() };
         let Some(index) = (number as usize).checked_sub(1).filter(|index| *index < limit) else {
             return Err(error!(UNDEFINED_PARAMETER, "there is no parameter ${number}").at(pos));
@@ -93,11 +106,9 @@ impl Binder<'_, '_> {
     }
 
     fn convert_with(&mut self, expr: Expr, to: Type, typmod: i32, explicit: bool) -> Result<Expr> {
-        if let Some(dependencies) = self.own_dependencies().filter(|_| to.base().kind() == TypeKind::Enum) {
-            dependencies.types.insert(to.base().oid());
-        }
         match (&expr.op, expr.ty) {
             (_, from) if from == to => Ok(expr),
+            (Op::Row(_), Type::RECORD) if to.kind() == TypeKind::Composite => self.row_as(expr, to, explicit),
             (Op::Constant(Value::Null), Type::UNKNOWN) => Ok(Expr { ty: to, ..expr }),
             (Op::Constant(Value::Text(text)), Type::UNKNOWN) => {
                 let literal = self.literal_as(text, to, typmod, expr.pos)?;
@@ -118,6 +129,27 @@ impl Binder<'_, '_> {
                 None => bail!(CANNOT_COERCE, "cannot cast type {} to {}", self.type_name(from), self.type_name(to)),
             },
         }
+    }
+
+    /// Gives each field its type, so that literals and parameters get theirs.
+    fn row_as(&mut self, row: Expr, to: Type, explicit: bool) -> Result<Expr> {
+        let (fields, context) = (self.cx.fields(to)?, if explicit { Coercion::Explicit } else { Coercion::Assignment });
+        if row.args.len() != fields.len()
+            || !row.args.iter().zip(&*fields).all(|(arg, it)| can_cast(arg.ty, it.1, context))
+        {
+            return Err(error!(CANNOT_COERCE, "cannot cast type record to {}", self.type_name(to)).at(row.pos));
+        }
+        let args =
+            row.args.into_iter().zip(&*fields).map(|(arg, (_, ty))| self.convert(arg, *ty)).collect::<Result<_>>()?;
+        Ok(Expr::new(Op::Row(fields), args, to))
+    }
+
+    pub(super) fn cast_to_declared(&mut self, expr: Expr, declared: Declared, pos: u32) -> Result<Expr> {
+        let cast = self.cast(expr, (declared.ty, declared.typmod), pos)?;
+        if !declared.has_constraints() {
+            return Ok(cast);
+        }
+        Ok(Expr::new(Op::Conform { declared, explicit: true }, vec![cast], declared.ty).with_typmod(declared.typmod))
     }
 
     fn literal_as(&mut self, text: &str, ty: Type, typmod: i32, pos: u32) -> Result<Expr> {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, ExprKind, IsTest, Literal, Subscript};
 use lc_sql_types::{Collation, Error, Result, Type, Value, error};
 
-use super::{Binder, COLUMNS_MAX, Clause, Output, resolve_type};
+use super::{Binder, COLUMNS_MAX, Clause, Output, resolve_declared};
 use crate::plan::node::Usage;
 use crate::plan::{Expr, Fields, Op};
 
@@ -29,10 +29,15 @@ pub(super) fn record(values: Vec<Expr>) -> Expr {
 
 pub(super) fn array_of(element: Type) -> Result<Type> {
     match element.array() {
-        _ if element.is_array() => Err(Error::unsupported("an array with more than one dimension")),
         array if array.oid() == 0 => Err(error!(UNDEFINED_OBJECT, "could not find array type for data type {element}")),
         array => Ok(array),
     }
+}
+
+/// `ARRAY[…]` and `ARRAY(…)` of arrays have one more dimension.
+pub(super) fn stacked_if(is_nested: bool, array: Expr) -> Expr {
+    let (ty, typmod) = (array.ty, array.typmod);
+    if is_nested { Expr::new(Op::Stack, vec![array], ty).with_typmod(typmod) } else { array }
 }
 
 pub(super) fn refuse_sets(expr: &Expr, construct: &str) -> Result<()> {
@@ -109,7 +114,9 @@ impl Binder<'_, '_> {
             ExprKind::Subscript { operand, subscripts } => {
                 self.expr(operand).and_then(|operand| self.subscript(operand, subscripts))
             }
-            ExprKind::Field { operand, field: Some(name) } => self.field(operand, name),
+            ExprKind::Field { operand, field: Some(name) } => {
+                self.expr(operand).and_then(|record| self.field(record, name))
+            }
             ExprKind::Field { field: None, .. } => {
                 Err(Error::unsupported("row expansion with \"*\" in this place").at(pos))
             }
@@ -125,7 +132,7 @@ impl Binder<'_, '_> {
         let (ty, typmod) = self.unify(items.iter_mut().collect(), construct)?;
         let mut expr = Expr::new(op, items, ty).with_typmod(typmod).at(0);
         match expr.op {
-            Op::Array => expr.ty = array_of(ty)?,
+            Op::Array => return Ok(stacked_if(ty.is_array(), Expr { ty: array_of(ty)?, ..expr })),
             Op::Coalesce => refuse_sets(&expr, construct)?,
             _ => self.comparable(&mut expr, "ordering")?,
         }
@@ -169,22 +176,23 @@ impl Binder<'_, '_> {
     }
 
     fn written_cast(&mut self, operand: &ast::Expr, name: &ast::TypeName, pos: u32) -> Result<Expr> {
-        let (ty, typmod) = resolve_type(self.cx, name)?;
-        let operand = match &operand.kind {
-            ExprKind::Array(items) if ty.is_array() => {
-                let mut elements = Vec::new();
-                for item in self.exprs(items)? {
-                    if item.ty.is_array() {
-                        array_of(item.ty)?;
-                    }
-                    let pos = item.pos;
-                    elements.push(self.cast(item, (ty.base(), typmod), pos)?);
-                }
-                Expr::new(Op::Array, elements, ty).with_typmod(typmod)
-            }
-            _ => self.expr(operand)?,
+        let declared = resolve_declared(self.cx, name)?;
+        let operand = self.operand_of_cast(operand, (declared.ty, declared.typmod))?;
+        self.cast_to_declared(operand, declared, pos)
+    }
+
+    /// The cast of an `ARRAY[…]` applies to its items.
+    fn operand_of_cast(&mut self, operand: &ast::Expr, (ty, typmod): (Type, i32)) -> Result<Expr> {
+        let (ExprKind::Array(items), true) = (&operand.kind, ty.is_array()) else { return self.expr(operand) };
+        let items = items.iter().map(|item| self.nested(|binder| binder.operand_of_cast(item, (ty, typmod))));
+        let items: Vec<_> = items.collect::<Result<_>>()?;
+        let is_nested = items.iter().any(|item| item.ty.is_array());
+        let cast = |item: Expr| {
+            let pos = item.pos;
+            self.cast(item, (if is_nested { ty } else { ty.base() }, typmod), pos)
         };
-        self.cast(operand, (ty, typmod), pos)
+        let array = Expr::new(Op::Array, items.into_iter().map(cast).collect::<Result<_>>()?, ty);
+        Ok(stacked_if(is_nested, array.with_typmod(typmod)))
     }
 
     pub(super) fn subscript(&mut self, operand: Expr, subscripts: &[Subscript]) -> Result<Expr> {
@@ -213,13 +221,13 @@ impl Binder<'_, '_> {
             )
             .at(pos));
         };
-        let (op, ty, bounds) = match subscripts {
-            [Subscript::Index(index)] => (Op::Element, element, vec![Ok(index)]),
-            [Subscript::Slice(low, high)] => {
-                (Op::Slice, element.array(), vec![low.as_ref().ok_or(i32::MIN), high.as_ref().ok_or(i32::MAX)])
-            }
-            _ => return Err(Error::unsupported("an array with more than one dimension").at(pos)),
-        };
+        let is_slice = subscripts.iter().any(|it| matches!(it, Subscript::Slice(..)));
+        let (op, ty) = if is_slice { (Op::Slice, element.array()) } else { (Op::Element, element) };
+        let bounds = subscripts.iter().flat_map(|subscript| match subscript {
+            Subscript::Index(index) => [is_slice.then_some(Err(1)), Some(Ok(index))],
+            Subscript::Slice(low, high) => [Some(low.as_ref().ok_or(i32::MIN)), Some(high.as_ref().ok_or(i32::MAX))],
+        });
+        let bounds = bounds.flatten();
         for bound in bounds {
             args.push(match bound {
                 Ok(written) => self.typed(written, Type::INT4, "a subscript")?,
@@ -232,22 +240,28 @@ impl Binder<'_, '_> {
     /// The fields of a record, or of the records in an array, if they are known before execution.
     pub(super) fn fields_of(&self, expr: &Expr) -> Option<Fields> {
         match &expr.op {
-            _ if expr.ty.base() != Type::RECORD => None,
+            _ if !expr.ty.base().is_row() => None,
             Op::Row(fields) | Op::JsonRecord(fields) => {
                 let written = self.written_fields.iter().find(|(stored, _)| Arc::ptr_eq(stored, fields));
                 Some(written.map_or(fields, |(_, written)| written).clone())
             }
-            Op::Slot(slot) => self.records.get(slot).cloned(),
+            Op::Slot(slot) if self.records.contains_key(slot) => self.records.get(slot).cloned(),
+            _ if expr.ty.base() != Type::RECORD => self.cx.schema.fields(expr.ty),
+            Op::Parameter(slot) => self.names.as_ref()?.fields.get(slot).cloned(),
+            Op::Stored(call) => call.fields.clone(),
             Op::Subquery { id, .. } => self.fields_of(self.subplans[*id].outputs.first()?),
             Op::Call(callee) if !callee.function.signature.columns.is_empty() => Some(callee.fields()),
-            Op::Field(_) => None,
+            Op::Slot(_) | Op::Field(_) => None,
             _ => expr.args.iter().find_map(|arg| self.fields_of(arg)),
         }
     }
 
     fn record_operand(&mut self, operand: &ast::Expr) -> Result<(Expr, Fields)> {
-        let record = self.expr(operand)?;
-        if record.ty != Type::RECORD {
+        self.expr(operand).and_then(|record| self.with_fields(record))
+    }
+
+    pub(super) fn with_fields(&self, record: Expr) -> Result<(Expr, Fields)> {
+        if !record.ty.is_row() {
             return Err(error!(WRONG_OBJECT_TYPE, "type {} is not composite", self.type_name(record.ty)).at(record.pos));
         }
         let fields =
@@ -255,15 +269,26 @@ impl Binder<'_, '_> {
         Ok((record, fields))
     }
 
-    fn field(&mut self, operand: &ast::Expr, name: &str) -> Result<Expr> {
-        let (mut record, fields) = self.record_operand(operand)?;
+    pub(super) fn field(&mut self, record: Expr, name: &str) -> Result<Expr> {
+        let (mut record, fields) = self.with_fields(record)?;
         match fields.iter().position(|field| field.0 == name) {
             Some(index) if matches!(record.op, Op::Row(_)) => Ok(record.args.swap_remove(index)),
-            Some(index) => Ok(Expr::new(Op::Field(index), vec![record], fields[index].1)),
+            Some(index) => Ok(self.field_at(record, index, fields[index].1)),
             None => {
                 Err(error!(UNDEFINED_COLUMN, "could not identify column \"{name}\" in record data type").at(record.pos))
             }
         }
+    }
+
+    pub(super) fn field_at(&mut self, record: Expr, index: usize, ty: Type) -> Expr {
+        let attribute = self.cx.schema.attributes(record.ty).nth(index).map(|it| (it.id, it.typmod));
+        if let (Some(dependencies), Some(oid), Some((id, _))) =
+            (self.own_dependencies(), record.ty.definition(), attribute)
+        {
+            dependencies.relations.insert(oid);
+            dependencies.columns.insert((oid, id));
+        }
+        Expr::new(Op::Field(index), vec![record], ty).with_typmod(attribute.map_or(-1, |(_, typmod)| typmod))
     }
 
     /// Adds the columns that an item of a list stands for: several if it ends with `*`.
@@ -275,7 +300,8 @@ impl Binder<'_, '_> {
             ExprKind::Field { operand, field: None } => {
                 let (record, fields) = self.record_operand(operand)?;
                 for (index, (name, ty)) in fields.iter().enumerate() {
-                    columns.push(Output::new(name, Expr::new(Op::Field(index), vec![self.copy(&record)?], *ty)));
+                    let record = self.copy(&record)?;
+                    columns.push(Output::new(name, self.field_at(record, index, *ty)));
                 }
             }
             _ => columns.push(Output::new(name(), self.expr(item)?)),

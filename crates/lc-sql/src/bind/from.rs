@@ -1,5 +1,8 @@
 //! The `FROM` clause: subqueries, functions and joins.
 
+use std::mem;
+use std::sync::Arc;
+
 use lc_sql_syntax::ast::{self, ExprKind, FromItem, JoinCondition, JoinKind};
 use lc_sql_types::{Result, Type, bail, error};
 
@@ -33,7 +36,7 @@ impl Binder<'_, '_> {
         Ok(first.unwrap_or_default())
     }
 
-    fn item(&mut self, item: &FromItem) -> Result<Node> {
+    pub(super) fn item(&mut self, item: &FromItem) -> Result<Node> {
         self.count_operator()?;
         let ((node, range), alias) = match item {
             FromItem::Table(table) => (self.named_relation(table)?, table.alias.as_ref()),
@@ -74,25 +77,39 @@ impl Binder<'_, '_> {
         let mut functions = Functions { calls: vec![], ordinality: None };
         let (mut columns, mut values) = (Vec::new(), Vec::new());
         for written in &from.calls {
-            let (call, defined) =
+            let (mut call, defined) =
                 self.in_clause(Clause::FromFunction, |binder| binder.table_function(written, from))?;
+            // `json_populate_recordset` wraps the function that returns the rows.
+            let wrapper = call
+                .find(&Expr::returns_set)
+                .filter(|_| matches!(written.column_name(), "json_populate_recordset" | "jsonb_populate_recordset"));
+            let wrapper = wrapper.cloned().map(|source| mem::replace(&mut call, source));
             call.args.iter().try_for_each(|arg| refuse_sets(arg, "the arguments of functions in FROM"))?;
             let alias = from.alias.as_ref().filter(|_| from.calls.len() == 1);
+            let output = if let Op::Stored(it) = &call.op {
+                it.function.outputs().next().map(|it| it.name.clone())
+            } else {
+                None
+            };
+            let name = output.as_deref().filter(|name| !name.is_empty());
             let (slots, results) =
-                self.function_columns(&call, alias.map_or(written.column_name(), |alias| &alias.name));
+                self.function_columns(&call, name.unwrap_or(alias.map_or(written.column_name(), |alias| &alias.name)));
             functions.calls.push((call, slots));
             let mut record = results[0].expr.clone();
-            if let Some(fields) = defined {
+            if let Some(mut wrapper) = wrapper {
+                wrapper.replace(&mut |part| part.returns_set().then(|| record.clone()));
+                values.push(self.extract(&mut wrapper));
+                record = wrapper;
+            } else if let Some(fields) = defined {
                 record = Expr::new(Op::JsonRecord(fields), vec![record], Type::RECORD);
                 values.push(self.extract(&mut record));
             }
-            let Some(fields) = self.fields_of(&record).filter(|_| record.ty == Type::RECORD && results.len() == 1)
-            else {
+            let Some(fields) = self.fields_of(&record).filter(|_| record.ty.is_row() && results.len() == 1) else {
                 columns.extend(results);
                 continue;
             };
             for (index, (name, ty)) in fields.iter().enumerate() {
-                let mut field = Expr::new(Op::Field(index), vec![record.clone()], *ty);
+                let mut field = self.field_at(record.clone(), index, *ty);
                 if let Some(written) = from.column_types.get(index) {
                     field = self.assign(field, resolve_type(self.cx, written)?, None)?;
                 }
@@ -106,8 +123,22 @@ impl Binder<'_, '_> {
             scalar: columns.len() == 1 && values.is_empty(),
             ..Range::new(from.calls[0].column_name(), columns)
         };
-        let (records, fields) = values.into_iter().partition(|(_, value)| matches!(value.op, Op::JsonRecord(_)));
+        let (records, fields) =
+            values.into_iter().partition(|(_, value)| matches!(value.op, Op::JsonRecord(_) | Op::Conform { .. }));
         Ok((Node::default().then(Step::Functions(functions)).map(records).map(fields), range))
+    }
+
+    fn defined_columns(&self, written: &ast::Expr, from: &ast::FromFunction) -> Result<Fields> {
+        let Some(alias) = from.alias.as_ref().filter(|_| !from.column_types.is_empty()) else {
+            let message = "a column definition list is required for functions returning \"record\"";
+            return Err(error!(SYNTAX_ERROR, "{message}").at(written.pos.0));
+        };
+        alias
+            .columns
+            .iter()
+            .zip(&from.column_types)
+            .map(|(name, ty)| Ok((name.clone(), resolve_type(self.cx, ty)?.0)))
+            .collect()
     }
 
     /// For `json_to_record` and its relatives, returns the source of the JSON objects and the fields to take from them.
@@ -120,25 +151,19 @@ impl Binder<'_, '_> {
                 call.name.name.split_once("_to_")
             && let [arg] = &call.args[..]
         {
-            let Some(alias) = from.alias.as_ref().filter(|_| !from.column_types.is_empty()) else {
-                return Err(error!(
-                    SYNTAX_ERROR,
-                    "a column definition list is required for functions returning \"record\""
-                )
-                .at(written.pos.0));
-            };
+            let fields = self.defined_columns(written, from)?;
             let mut source = self.typed(arg, if json == "json" { Type::JSON } else { Type::JSONB }, &call.name.name)?;
             if shape == "recordset" {
                 source = self.built_in(&format!("{json}_array_elements"), vec![source])?;
             }
-            let fields = alias
-                .columns
-                .iter()
-                .zip(&from.column_types)
-                .map(|(name, ty)| Ok((name.clone(), resolve_type(self.cx, ty)?.0)));
-            return Ok((source, Some(fields.collect::<Result<_>>()?)));
+            return Ok((source, Some(fields)));
         }
-        let call = self.expr(written)?;
+        let mut call = self.expr(written)?;
+        if let Op::Stored(stored) = &mut call.op
+            && (stored.result.ty, &stored.fields) == (Type::RECORD, &None)
+        {
+            Arc::make_mut(stored).fields = Some(self.defined_columns(written, from)?);
+        }
         let width = self.fields_of(&call).map(|fields| fields.len());
         let has_columns = matches!(&call.op, Op::Call(callee) if !callee.fields().is_empty());
         if !from.column_types.is_empty() && (has_columns || width != Some(from.column_types.len())) {

@@ -2,51 +2,112 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{self, Assignment, ConflictAction, ConflictTarget, ExprKind, Overriding, QueryBody};
+use lc_sql_syntax::ast::{
+    self, Assignment, ConflictAction, ConflictTarget, Event, ExprKind, Overriding, Privilege, QueryBody,
+};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::expr::record;
 use super::query::{check_row_length, has_tail};
 use super::region::random_columns;
 use super::relation::scan;
+use super::scope::Range;
+use super::security::guard_scan;
 use super::{Binder, Clause, Relation};
 use crate::access::Privileges;
-use crate::plan::node::{Change, Conflict, Modify, Node, Step, Usage};
-use crate::plan::{Expr, IndexShape, Op, Slot, simplify};
-use crate::schema::{Column, ColumnDefault, Table};
+use crate::plan::node::{Change, CheckMoment, Conflict, Modify, Node, RowCheck, Step, Usage};
+use crate::plan::{Expr, IndexShape, Op, Slot, Slots, simplify};
+use crate::schema::{Column, ColumnDefault, ColumnId, Header, Object, Oid, Table, View};
 use crate::table::{self, Random, Rules};
 
 /// New values by position in the row.
-type Values = Vec<(usize, Expr)>;
+pub(super) type Values = Vec<(usize, Expr)>;
 
 /// A position in the text, and the value there unless it is `DEFAULT`.
 type Cell = (u32, Option<Expr>);
 
-/// The table that a statement changes.
-struct Target {
-    table: Arc<Table>,
+/// The table that a statement changes, directly or through views.
+pub(super) struct Target {
+    pub table: Arc<Table>,
     rules: Arc<Rules>,
-    first: Slot,
+    pub first: Slot,
+    updated: Slot,
+    /// The relation that the statement names, and its columns with their positions in the table.
+    named: Header,
+    pub columns: Vec<(Column, Option<usize>)>,
+    /// The view for which `table` stands, if triggers make the changes.
+    pub view: Option<Arc<View>>,
+    /// The conditions of the views on the way, innermost first.
+    filters: Vec<(Arc<View>, Vec<Expr>)>,
+    /// The views that were being expanded when the table was found. They determine whose policies apply.
+    readers: Vec<Arc<View>>,
 }
 
 impl Target {
-    fn position(&self, column: &ast::Ident) -> Result<usize> {
-        self.table.find_column(&column.name).ok_or_else(|| {
-            error!(UNDEFINED_COLUMN, "column \"{}\" of relation \"{}\" does not exist", column.name, self.table.name)
-                .at(column.pos.0)
-        })
+    fn position(&self, name: &ast::Ident) -> Result<usize> {
+        let (column, relation) = (&name.name, &self.named.name);
+        match self.columns.iter().find(|it| it.0.name == *column) {
+            Some((_, Some(position))) => Ok(*position),
+            Some(_) => bail!(FEATURE_NOT_SUPPORTED, "cannot change column \"{column}\" of view \"{relation}\""),
+            None => Err(error!(UNDEFINED_COLUMN, "column \"{column}\" of relation \"{relation}\" does not exist")
+                .at(name.pos.0)),
+        }
     }
 
-    fn modify(self, change: Change, input: &Node, values: Values, conflict: Option<Conflict>) -> Modify {
+    /// The column of the named relation that stands for a position.
+    fn origin(&self, position: usize) -> (Oid, ColumnId) {
+        (self.named.oid, self.columns.iter().find(|it| it.1 == Some(position)).map_or(0, |it| it.0.id))
+    }
+
+    pub fn add_view(&mut self, view: &Arc<View>, filter: Vec<Expr>) {
+        self.named = view.header.clone();
+        self.filters.push((view.clone(), filter));
+    }
+
+    pub fn modify(&self, change: Change, input: &Node, values: Values, conflict: Option<Conflict>) -> Modify {
         let random = |values| random_columns(&self.table, values, input);
         let updated = random(conflict.as_ref().map_or(&values, |conflict| &conflict.values));
-        let random = Random { inserted: random(&values), updated };
-        Modify { table: self.table, first: self.first, change, values, conflict, random, erases: false }
+        let (random, (clauses, checks)) = (Random { inserted: random(&values), updated }, Default::default());
+        let Target { first, updated, .. } = *self;
+        Modify {
+            table: self.table.clone(),
+            first,
+            change,
+            values,
+            conflict,
+            random,
+            erases: false,
+            clauses,
+            checks,
+            updated,
+        }
+    }
+
+    /// `CASCADED` also checks the conditions of the views below.
+    fn check_options(&self, change: Change) -> impl Iterator<Item = RowCheck> {
+        let cascading = self.filters.iter().rposition(|(view, _)| view.option("check_option") == Some("cascaded"));
+        let checked = self.filters.iter().enumerate();
+        let checked =
+            checked.filter(move |(at, (view, _))| Some(*at) <= cascading || view.option("check_option").is_some());
+        checked.map(move |(_, (view, condition))| RowCheck {
+            change,
+            moment: CheckMoment::Stored,
+            condition: condition.clone(),
+            violation: error!(WITH_CHECK_OPTION_VIOLATION, "new row violates check option for view \"{}\"", view.name),
+        })
     }
 
     fn default(&self, position: usize) -> Expr {
         let null = || Expr::constant(Value::Null, self.table.columns[position].ty);
         self.rules.defaults[position].as_ref().map_or_else(null, |default| default.expr().clone())
+    }
+}
+
+fn guard_rows(rows: &mut Node, first: Slot, conditions: &[Expr]) {
+    if let Step::Scan(_) = rows.step {
+        guard_scan(rows, first, conditions)
+    } else {
+        rows.filter.extend_from_slice(conditions)
     }
 }
 
@@ -65,46 +126,118 @@ fn check_assignable(column: &Column, overriding: Option<Overriding>) -> Result<(
 }
 
 impl Binder<'_, '_> {
-    /// Finds the table, and makes it the level's first range.
-    fn open_target(&mut self, reference: &ast::TableRef, privilege: Privileges) -> Result<Target> {
-        let table = self.writable_table(&reference.name)?;
-        let (first, range) = self.table_range(&table);
+    /// Finds the table, and makes the named relation the level's first range.
+    pub(super) fn open_target(
+        &mut self,
+        reference: &ast::TableRef,
+        event: Event,
+        privilege: Privileges,
+    ) -> Result<Target> {
+        let (target, range) = match self.writable_relation(&reference.name)? {
+            Object::View(view) => self.open_view(&view, event, privilege)?,
+            Object::Table(table) => self.open_table(table)?,
+            _ => return Err(Error::internal("a statement changes an object without rows")),
+        };
         self.level.add_range(range.aliased(reference.alias.as_ref())?)?;
-        self.need(table.oid, privilege);
-        self.effects.writes.insert(table.oid);
-        Ok(Target { rules: table::rules(self.cx, &table)?, table, first })
+        self.need(target.named.oid, privilege);
+        Ok(target)
     }
 
-    fn returning(&mut self, input: Node, modify: Modify, items: &[ast::SelectItem]) -> Result<Relation> {
+    pub(super) fn open_table(&mut self, table: Arc<Table>) -> Result<(Target, Range)> {
+        let ((first, range), rules, schema) =
+            (self.table_range(&table), table::rules(self.cx, &table)?, self.cx.schema.clone());
+        self.effects.writes.insert(table.oid);
+        self.effects.runs_code |= rules.runs_code;
+        table
+            .triggers
+            .iter()
+            .filter_map(|it| schema.function(it.function))
+            .for_each(|function| self.will_run(function));
+        let (named, columns) = (table.header.clone(), table.columns.iter().cloned().zip((0..).map(Some)).collect());
+        let (updated, readers) = (self.allocate(1), self.views.clone());
+        Ok((Target { table, rules, first, updated, named, columns, view: None, filters: vec![], readers }, range))
+    }
+
+    fn returning(
+        &mut self,
+        target: &Target,
+        mut input: Node,
+        mut modify: Modify,
+        items: &[ast::SelectItem],
+    ) -> Result<Relation> {
         let mut columns = self.items(items, Clause::Returning)?;
         columns.iter_mut().try_for_each(|column| self.settle(&mut column.expr))?;
+        let own = Slots::from_iter(target.first..=target.first + target.table.columns.len());
+        let mut is_read = modify.conflict.as_ref().is_some_and(|it| !it.values.is_empty());
+        let mut exprs = columns.iter().map(|it| &it.expr).chain(modify.values.iter().map(|it| &it.1));
+        is_read |= exprs.any(|expr| expr.reads_any(&own));
+        input.each_expr(&mut |expr| is_read |= expr.reads_any(&own));
+        let views = std::mem::replace(&mut self.views, target.readers.clone());
+        self.apply_policies(target, &mut input, &mut modify, is_read)?;
+        self.views = views;
         Ok(Relation::new(input.then(Step::Modify(Box::new(modify))), columns))
     }
 
+    /// A statement that reads the table's columns is also subject to the policies for `SELECT`.
+    fn apply_policies(&mut self, target: &Target, input: &mut Node, modify: &mut Modify, is_read: bool) -> Result<()> {
+        let (table, first, upserts) =
+            (&target.table, target.first, modify.conflict.as_ref().is_some_and(|it| !it.values.is_empty()));
+        let commands = |own| [own].into_iter().chain(is_read.then_some(Privilege::Select));
+        let (own, mut checked) = match modify.change {
+            Change::Insert => (Privilege::Insert, vec![(Change::Insert, CheckMoment::Proposed)]),
+            Change::Update => (Privilege::Update, vec![(Change::Update, CheckMoment::Proposed)]),
+            Change::Delete | Change::Merge => (Privilege::Delete, vec![]),
+        };
+        if modify.change != Change::Insert {
+            self.restrict_scan(input, table, first, &Vec::from_iter(commands(own)))?;
+        } else if upserts {
+            checked.extend([(Change::Update, CheckMoment::Found), (Change::Update, CheckMoment::Proposed)]);
+        }
+        for (change, moment) in checked {
+            for command in commands(if change == Change::Insert { Privilege::Insert } else { Privilege::Update }) {
+                modify.checks.extend(self.policy_checks(table, first, command, (change, moment))?);
+            }
+            modify.checks.extend(target.check_options(change).filter(|_| moment == CheckMoment::Proposed));
+        }
+        Ok(())
+    }
+
     fn matching_rows(&mut self, target: &Target, from: &[ast::FromItem], filter: Option<&ast::Expr>) -> Result<Node> {
+        let mut rows = match &target.view {
+            Some(view) => {
+                let (node, range) = self.expand_view(view)?;
+                node.map((target.first..).zip(range.row_columns().iter().map(|column| column.expr.clone())).collect())
+            }
+            None => scan(&target.table, &self.level.ranges[0].name, target.first),
+        };
+        // The views' conditions come before all others, as a security barrier needs.
+        target.filters.iter().for_each(|(_, filter)| guard_rows(&mut rows, target.first, filter));
         self.level.ranges[0].forbidden = true;
-        let mut node = self.from(Some(scan(&target.table, &self.level.ranges[0].name, target.first)), from)?;
+        let mut node = self.from(Some(rows), from)?;
         self.level.ranges[0].forbidden = false;
         node.filter.extend(self.condition(filter, Clause::Where)?);
         Ok(node)
     }
 
     pub(super) fn delete(&mut self, delete: &ast::Delete) -> Result<Relation> {
-        let target = self.open_target(&delete.table, Privileges::DELETE)?;
+        let target = self.open_target(&delete.table, Event::Delete, Privileges::DELETE)?;
+        if delete.erases && target.view.is_some() {
+            return Err(Error::unsupported("ERASE through a trigger"));
+        }
         let input = self.matching_rows(&target, &delete.using, delete.filter.as_ref())?;
         let modify = Modify { erases: delete.erases, ..target.modify(Change::Delete, &input, vec![], None) };
-        self.returning(input, modify, &delete.returning)
+        self.returning(&target, input, modify, &delete.returning)
     }
 
     pub(super) fn update(&mut self, update: &ast::Update) -> Result<Relation> {
-        let target = self.open_target(&update.table, Privileges::UPDATE)?;
+        let target = self.open_target(&update.table, Event::Update, Privileges::UPDATE)?;
         let input = self.matching_rows(&target, &update.from, update.filter.as_ref())?;
         let values = self.assignments(&target, &update.assignments)?;
         let modify = target.modify(Change::Update, &input, values, None);
-        self.returning(input, modify, &update.returning)
+        self.returning(&target, input, modify, &update.returning)
     }
 
-    fn assignments(&mut self, target: &Target, assignments: &[Assignment]) -> Result<Values> {
+    pub(super) fn assignments(&mut self, target: &Target, assignments: &[Assignment]) -> Result<Values> {
         self.level.clause = Clause::Set;
         let mut sources = Vec::new();
         for assignment in assignments {
@@ -125,7 +258,7 @@ impl Binder<'_, '_> {
                     }
                     // Only the column that is evaluated first runs the subquery. The others find its result.
                     let row = self.add_subplan(Usage::Scalar, node, vec![record(outputs.clone())], Type::RECORD);
-                    let first = places.iter().min_by_key(|place| target.table.find_column(&place.column.name));
+                    let first = places.iter().min_by_key(|place| target.position(&place.column).ok());
                     for (index, (place, output)) in places.iter().zip(outputs).enumerate() {
                         let mut row = self.copy(&row)?;
                         if let Op::Subquery { volatile, .. } = &mut row.op {
@@ -141,16 +274,21 @@ impl Binder<'_, '_> {
             let position = target.position(&place.column)?;
             let column = &target.table.columns[position];
             let earlier = values.iter().position(|value| value.0 == position).map(|index| values.remove(index).1);
-            if earlier.as_ref().is_some_and(|earlier| earlier.op != Op::SetElement || place.subscripts.is_empty()) {
+            self.need_column(target.origin(position), Privileges::UPDATE);
+            let is_whole = place.subscripts.is_empty() && place.field.is_none();
+            if earlier
+                .as_ref()
+                .is_some_and(|earlier| is_whole || !matches!(earlier.op, Op::SetElement | Op::SetField(_)))
+            {
                 bail!(SYNTAX_ERROR, "multiple assignments to same column \"{}\"", column.name);
             }
             source.iter().try_for_each(|_| check_assignable(column, None))?;
             values.push((
                 position,
-                match (source, &place.subscripts[..]) {
-                    (None, []) => target.default(position),
+                match (source, is_whole) {
+                    (None, true) => target.default(position),
                     (None, _) => return Err(Error::unsupported("setting an element to DEFAULT")),
-                    (Some(source), []) => self.assign(source, (column.ty, column.typmod), Some(&column.name))?,
+                    (Some(source), true) => self.assign(source, (column.ty, column.typmod), Some(&column.name))?,
                     (Some(source), _) => {
                         let old = earlier.unwrap_or_else(|| Expr::slot(target.first + position, column.ty));
                         self.set_element(old.with_typmod(column.typmod), place, source)?
@@ -180,6 +318,12 @@ impl Binder<'_, '_> {
 
     fn set_element(&mut self, container: Expr, place: &ast::Target, source: Expr) -> Result<Expr> {
         self.reach(container.height())?;
+        if let Some(name) = &place.field {
+            let (ty, mut field) = (container.ty, self.field(container.at(place.column.pos.0), name)?);
+            let Op::Field(index) = field.op else { return Err(Error::internal("a column is a row constructor")) };
+            field.args.push(self.assign(source, (field.ty, field.typmod), Some(name))?);
+            return Ok(Expr::new(Op::SetField(index), field.args, ty));
+        }
         let (ty, mut element) = (container.ty, self.subscript(container.at(place.column.pos.0), &place.subscripts)?);
         if element.op == Op::Slice {
             return Err(Error::unsupported("assignment to an array slice").at(place.column.pos.0));
@@ -189,9 +333,20 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn insert(&mut self, insert: &ast::Insert) -> Result<Relation> {
-        let target = self.open_target(&insert.table, Privileges::INSERT)?;
+        let target = self.open_target(&insert.table, Event::Insert, Privileges::INSERT)?;
+        let (input, values) = self.inserted_values(&target, insert)?;
+        let conflict = insert.on_conflict.as_ref().map(|clause| self.on_conflict(&target, clause)).transpose()?;
+        let modify = target.modify(Change::Insert, &input, values, conflict);
+        if let Some(range) = self.level.ranges.first_mut().filter(|range| !range.system.is_empty()) {
+            range.system.push(("xmax", Expr::slot(target.updated, Type::XID)));
+        }
+        self.returning(&target, input, modify, &insert.returning)
+    }
+
+    /// The source of the rows, and a value for each column of the table.
+    pub(super) fn inserted_values(&mut self, target: &Target, insert: &ast::Insert) -> Result<(Node, Values)> {
         let width = target.table.columns.len();
-        let visible = (0..width).filter(|position| !target.table.columns[*position].hidden);
+        let visible = target.columns.iter().filter(|(column, _)| !column.hidden).map_while(|(_, position)| *position);
         let mut positions = if insert.columns.is_empty() { visible.collect() } else { Vec::new() };
         for column in &insert.columns {
             let position = target.position(column)?;
@@ -202,12 +357,13 @@ impl Binder<'_, '_> {
             }
             positions.push(position);
         }
-        let (input, given) = self.hiding(1, |binder| binder.insert_source(&target, insert, &positions))?;
+        let (input, given) = self.hiding(1, |binder| binder.insert_source(target, insert, &positions))?;
         let mut values: Values = (0..width).map(|position| (position, target.default(position))).collect();
-        positions.iter().zip(given).for_each(|(position, value)| values[*position].1 = value);
-        let conflict = insert.on_conflict.as_ref().map(|clause| self.on_conflict(&target, clause)).transpose()?;
-        let modify = target.modify(Change::Insert, &input, values, conflict);
-        self.returning(input, modify, &insert.returning)
+        for (position, value) in positions.into_iter().zip(given) {
+            self.need_column(target.origin(position), Privileges::INSERT);
+            values[position].1 = value;
+        }
+        Ok((input, values))
     }
 
     /// The rows to insert, with values for the first of `positions`.
@@ -276,11 +432,14 @@ impl Binder<'_, '_> {
             )
             .at(clause.pos.0));
         }
+        if target.named.oid != target.table.oid && clause.action != ConflictAction::Nothing || target.view.is_some() {
+            return Err(Error::unsupported("this ON CONFLICT for a view").at(clause.pos.0));
+        }
         let arbiters = self.arbiters(target, clause.target.as_ref())?;
         let (excluded, mut range) = self.table_range(&target.table);
         let mut conflict = Conflict { arbiters, excluded, values: vec![], filter: vec![] };
         if let ConflictAction::Update { assignments, filter } = &clause.action {
-            (range.name, range.namespace) = ("excluded".to_owned(), None);
+            (range.name, range.namespace, range.system) = ("excluded".to_owned(), None, vec![]);
             self.need(target.table.oid, Privileges::UPDATE);
             self.level.ranges.push(range);
             conflict.values = self.assignments(target, assignments)?;
@@ -299,7 +458,7 @@ impl Binder<'_, '_> {
     /// The unique indexes whose violation counts as a conflict.
     fn arbiters(
         &mut self,
-        Target { table, rules, first }: &Target,
+        Target { table, rules, first, .. }: &Target,
         named: Option<&ConflictTarget>,
     ) -> Result<Vec<usize>> {
         let unique =

@@ -95,8 +95,8 @@ impl Binder<'_, '_> {
     ) -> Result<Expr> {
         let (a, b) = (self.expr(left)?, self.expr(right)?);
         let pairs = match (&left.kind, &right.kind) {
-            (_, ExprKind::Literal(Literal::Null)) if a.ty != Type::RECORD => return Ok(a.null_test(!negated)),
-            (ExprKind::Literal(Literal::Null), _) if b.ty != Type::RECORD => return Ok(b.null_test(!negated)),
+            (_, ExprKind::Literal(Literal::Null)) if !a.ty.is_row() => return Ok(a.null_test(!negated)),
+            (ExprKind::Literal(Literal::Null), _) if !b.ty.is_row() => return Ok(b.null_test(!negated)),
             (ExprKind::Row(_), ExprKind::Row(_)) => pairs(a.args, b.args, pos)?,
             _ => vec![vec![a, b]],
         };
@@ -153,7 +153,8 @@ impl Binder<'_, '_> {
         let types: Vec<_> =
             [&left].into_iter().chain(items.iter().filter(|item| is_fixed(item))).map(|item| item.ty).collect();
         let fits = |ty: &Type| {
-            *ty != Type::RECORD
+            !ty.is_row()
+                && !ty.is_array()
                 && array_of(*ty).is_ok()
                 && types.iter().all(|from| can_cast(*from, *ty, Coercion::Implicit))
         };
@@ -188,6 +189,9 @@ impl Binder<'_, '_> {
             return Err(error!(WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side").at(pos));
         };
         let callee = self.predicate(symbol, [left.ty, element], &operands, pos)?;
+        if callee.types[1].is_array() {
+            return Err(error!(UNDEFINED_OBJECT, "could not find array type for data type {}", callee.types[1]).at(pos));
+        }
         let array_type = if element == callee.types[1] { array.ty } else { array_of(callee.types[1])? };
         let args = self.convert_all(operands.into(), &[callee.types[0], array_type])?;
         Ok(Expr::boolean(Op::Quantified(callee, quantifier), args))

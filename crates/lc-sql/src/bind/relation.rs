@@ -3,8 +3,9 @@
 use std::mem;
 use std::sync::Arc;
 
-use lc_sql_syntax::{ast, parse_query_within};
-use lc_sql_types::{Collation, Error, Result, Type, Value, error};
+use lc_sql_syntax::ast::{self, Privilege};
+use lc_sql_syntax::parse_query_within;
+use lc_sql_types::{Collation, Result, Type, Value, error};
 
 use super::coerce::check_database;
 use super::scope::{Level, Range};
@@ -14,7 +15,7 @@ use crate::context::Context;
 use crate::plan::node::{Node, Scan, Step, SystemScan};
 use crate::plan::{Derivation, Expr, Fields, Op, Slot};
 use crate::routine::Routine;
-use crate::schema::{Column, Header, Relation, Schema, Table, View};
+use crate::schema::{Column, Header, Object, Relation, Schema, Table, View};
 use crate::system::{self, SystemTable};
 
 const SEQUENCE_COLUMNS: [(&str, Type); 3] =
@@ -39,6 +40,7 @@ pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot) -> Node {
             paths: vec![],
             is_lookup: false,
             regions: vec![],
+            policy: vec![],
         })),
         vec![],
     )
@@ -74,10 +76,10 @@ impl Binder<'_, '_> {
         })
     }
 
-    pub(super) fn writable_table(&self, name: &ast::Name) -> Result<Arc<Table>> {
+    pub(super) fn writable_relation(&self, name: &ast::Name) -> Result<Object> {
         match self.look_up(&self.cx.schema, name)? {
-            Found::User(Relation::Table(table)) => Ok(table.clone()),
-            Found::User(Relation::View(_)) => Err(Error::unsupported(format!("writing to view \"{}\"", name.name))),
+            Found::User(Relation::Table(table)) => Ok(Object::Table(table.clone())),
+            Found::User(Relation::View(view)) => Ok(Object::View(view.clone())),
             Found::User(_) => Err(error!(WRONG_OBJECT_TYPE, "cannot change relation \"{}\"", name.name)),
             Found::System(..) => Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for table {}", name.name)),
         }
@@ -88,6 +90,8 @@ impl Binder<'_, '_> {
             && let Some(cte) = self.read_cte(&name.name, name.pos.0).map_err(|error| error.at(name.pos.0))?
         {
             return Ok((cte.node, Range::new(&name.name, cte.columns)));
+        } else if let Some(table) = name.schema.is_none().then(|| self.transition_table(&name.name)).flatten() {
+            return Ok(table);
         }
         let (schema, alias) = (self.cx.schema.clone(), alias.as_ref().map_or(&name.name, |alias| &alias.name));
         let found = self.look_up(&schema, name)?;
@@ -115,10 +119,15 @@ impl Binder<'_, '_> {
             }
             Found::User(Relation::Table(table)) => {
                 let (first, range) = self.table_range(table);
-                (scan(table, alias, first), range)
+                let mut node = scan(table, alias, first);
+                self.restrict_scan(&mut node, table, first, &[Privilege::Select])?;
+                (node, range)
             }
             Found::User(Relation::View(view)) => self.expand_view(view)?,
             Found::User(Relation::Sequence(sequence)) => self.sequence(sequence),
+            Found::User(Relation::Composite(_)) => {
+                return Err(error!(WRONG_OBJECT_TYPE, "\"{}\" is a composite type", name.name).at(name.pos.0));
+            }
             Found::User(Relation::Index(..)) => {
                 return Err(error!(WRONG_OBJECT_TYPE, "\"{}\" is an index", name.name).at(name.pos.0));
             }
@@ -163,23 +172,41 @@ impl Binder<'_, '_> {
         let keys = table.primary_key().filter(|index| !index.deferrable).into_iter().flat_map(|index| &index.keys);
         range.primary_key = keys.filter_map(|key| Some(first + table.position(key.column()?))).collect();
         range.lockable = Ok(vec![(table.clone(), first + table.columns.len())]);
+        let row_id = Expr::slot(first + table.columns.len(), Type::TID);
+        range.system = vec![("ctid", row_id), ("tableoid", Expr::constant(table.oid, Type::OID))];
         (first, range)
     }
 
-    fn expand_view(&mut self, view: &Arc<View>) -> Result<(Node, Range)> {
+    /// Binds a part of a view's query, which sees nothing of the statement around it.
+    pub(super) fn in_view<T>(
+        &mut self,
+        view: &Arc<View>,
+        bind: impl FnOnce(&mut Self, &ast::Query) -> Result<T>,
+    ) -> Result<T> {
         if self.views.iter().any(|outer| outer.oid == view.oid) {
-            return Err(error!(INVALID_OBJECT_DEFINITION, "infinite recursion detected in view \"{}\"", view.name));
+            let what = if self.cx.schema.object(view.oid).is_some() { "view" } else { "policy for relation" };
+            return Err(error!(INVALID_OBJECT_DEFINITION, "infinite recursion detected in {what} \"{}\"", view.name));
         }
-        let surroundings = (mem::take(&mut self.level), mem::replace(&mut self.outer, vec![Level::default()]));
+        let level = Level { first_slot: self.slots, ..Level::default() };
+        let surroundings =
+            (mem::replace(&mut self.level, level), mem::replace(&mut self.outer, vec![Level::default()]));
         self.views.push(view.clone());
         let bound = parse_query_within(&view.query.sql, &mut |bytes| self.memory.grow(bytes))
-            .and_then(|query| self.derived_table(&query));
+            .and_then(|query| self.nested(|binder| bind(binder, &query)));
         self.views.pop();
         (self.level, self.outer) = surroundings;
-        let (node, inner) = bound.map_err(|mut error| {
+        bound.map_err(|mut error| {
             error.position = None;
             error
-        })?;
+        })
+    }
+
+    pub(super) fn expand_view(&mut self, view: &Arc<View>) -> Result<(Node, Range)> {
+        let (mut node, inner) = self.in_view(view, Self::derived_table)?;
+        if view.has_option("security_barrier") {
+            // No condition moves below a limit.
+            node = node.limit(i64::MAX);
+        }
         let range =
             self.stored_range(view, view.columns.iter().zip(inner.columns.into_iter().map(|column| column.expr.op)));
         Ok((node, Range { lockable: inner.lockable, ..range }))

@@ -3,6 +3,7 @@
 use lc_sql_syntax::ast;
 use lc_sql_types::{Result, Type, Value, Volatility, bail};
 
+use super::scope::Range;
 use super::{Binder, Clause, Dependencies};
 use crate::context::Context;
 use crate::exec::evaluate;
@@ -25,9 +26,35 @@ impl RowExpr {
         clause: Clause,
         target: Option<(Type, i32)>,
     ) -> Result<RowExpr> {
-        let mut binder = Binder::new(cx, &[], false);
+        RowExpr::bind_with(Binder::new(cx, &[], false), expr, table, clause, target)
+    }
+
+    /// Like [`RowExpr::bind`], for text from a descriptor. The search path has no effect on it.
+    pub fn bind_stored(
+        cx: &mut Context,
+        expr: &ast::Expr,
+        table: Option<&Table>,
+        clause: Clause,
+        target: Option<(Type, i32)>,
+    ) -> Result<RowExpr> {
+        RowExpr::bind_with(Binder { is_stored: true, ..Binder::new(cx, &[], false) }, expr, table, clause, target)
+    }
+
+    fn bind_with(
+        mut binder: Binder,
+        expr: &ast::Expr,
+        table: Option<&Table>,
+        clause: Clause,
+        target: Option<(Type, i32)>,
+    ) -> Result<RowExpr> {
         binder.level.clause = clause;
-        if let Some(table) = table {
+        if let (Some(table), Clause::Trigger) = (table, clause) {
+            for (name, first) in [("old", 0), ("new", table.columns.len())] {
+                let range = binder.stored_range(table, table.columns.iter().zip((first..).map(Op::Column)));
+                binder.level.add_range(Range { name: name.to_owned(), namespace: None, ..range })?;
+            }
+            binder.dependencies.relations.clear();
+        } else if let Some(table) = table {
             let range = binder.stored_range(table, table.columns.iter().zip((0..).map(Op::Column)));
             binder.level.add_range(range)?;
             binder.dependencies.relations.clear();
@@ -35,6 +62,7 @@ impl RowExpr {
         let mut written = binder.expr(expr)?;
         match (clause, target) {
             (Clause::Check, _) => written = binder.require(written, Type::BOOL, "CHECK")?,
+            (Clause::Trigger, _) => written = binder.require(written, Type::BOOL, "WHEN")?,
             (Clause::IndexPredicate | Clause::Where, _) => written = binder.require(written, Type::BOOL, "WHERE")?,
             (Clause::Argument, Some(target)) => written = binder.assign(written, target, None)?,
             (_, Some(target)) => {

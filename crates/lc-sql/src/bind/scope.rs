@@ -24,6 +24,8 @@ pub(crate) enum Clause {
     IndexKey,
     IndexPredicate,
     Generated,
+    /// The `WHEN` of a trigger.
+    Trigger,
     /// `ALTER COLUMN ... USING`.
     Using,
     /// An argument of `EXECUTE`.
@@ -57,6 +59,7 @@ impl Clause {
             Clause::IndexKey => "index expressions",
             Clause::IndexPredicate => "index predicates",
             Clause::Generated => "column generation expressions",
+            Clause::Trigger => "trigger WHEN conditions",
             Clause::Using => "transform expressions",
             Clause::Argument => "EXECUTE parameters",
             Clause::From => "FROM clause of their own query level",
@@ -120,6 +123,8 @@ pub(super) struct Range {
     /// A slot that is NULL when an outer join has found no row.
     pub marker: Option<Slot>,
     pub primary_key: Vec<Slot>,
+    /// `ctid` and the like. Only their names select them.
+    pub system: Vec<(&'static str, Expr)>,
     pub lockable: Lockable,
 }
 
@@ -136,6 +141,7 @@ impl Range {
             scalar: false,
             marker: None,
             primary_key: vec![],
+            system: vec![],
             lockable: Ok(vec![]),
         }
     }
@@ -165,13 +171,10 @@ impl Range {
             return self.columns[0].expr.clone();
         }
         let values = self.row_columns().iter().filter(|column| !column.is_hidden).map(|column| column.expr.clone());
-        let row = Expr::new(Op::Row(fields), values.collect(), Type::RECORD);
+        let ty = self.relation.map_or(Type::RECORD, Type::composite);
+        let row = Expr::new(Op::Row(fields), values.collect(), ty);
         let Some(marker) = self.marker else { return row };
-        Expr::new(
-            Op::Case,
-            vec![Expr::slot(marker, Type::BOOL), row, Expr::constant(Value::Null, Type::RECORD)],
-            Type::RECORD,
-        )
+        Expr::new(Op::Case, vec![Expr::slot(marker, Type::BOOL), row, Expr::constant(Value::Null, ty)], ty)
     }
 
     fn permitted(&self) -> Result<&Range> {
@@ -282,7 +285,7 @@ impl Binder<'_, '_> {
         Ok(bound)
     }
 
-    fn find_range(&self, names: &[String]) -> Result<&Range> {
+    pub(super) fn find_range(&self, names: &[String]) -> Result<&Range> {
         let (namespace, name) = match names {
             [name] => (None, name),
             [namespace, name] => (Some(namespace), name),
@@ -316,19 +319,46 @@ impl Binder<'_, '_> {
             [name] => self.levels().find_map(|level| find_column(level.open_ranges(), name).transpose()).transpose(),
             [range @ .., name] => self.find_range(range).and_then(|range| find_column([range].into_iter(), name)),
         };
+        if let Some(variable) = self.variable_instead(names, &found).map_err(|error| error.at(pos))? {
+            return Ok(Output::new(names.last().map_or("", |name| name), variable.at(pos)));
+        }
         match (found.map_err(|error| error.at(pos))?, names) {
             (Some(column), _) => self.refer(column, pos),
             (None, [name]) if self.find_range(names).is_ok() => Ok(Output::new(name, self.whole_row(names, pos)?)),
-            (None, [.., name]) if SYSTEM_COLUMNS.contains(&name.as_str()) => {
-                Err(Error::unsupported(format!("system column \"{name}\"")).at(pos))
+            (None, [range @ .., name]) if SYSTEM_COLUMNS.contains(&name.as_str()) => {
+                self.system_column(range, name).map_err(|error| error.at(pos))
             }
             (None, [name]) => Err(error!(UNDEFINED_COLUMN, "column \"{name}\" does not exist").at(pos)),
             (None, _) => Err(error!(UNDEFINED_COLUMN, "column {} does not exist", names.join(".")).at(pos)),
         }
     }
 
+    fn system_column(&mut self, qualifier: &[String], name: &str) -> Result<Output> {
+        let tables = |level: &'_ Level| level.ranges[level.hidden..].iter().filter(|it| !it.system.is_empty()).count();
+        let ranges = match (qualifier, self.levels().find(|level| tables(level) > 0)) {
+            ([], level) => {
+                level.iter().flat_map(|it| &it.ranges[it.hidden..]).filter(|it| !it.system.is_empty()).collect()
+            }
+            _ => vec![self.find_range(qualifier)?],
+        };
+        let (relation, found) = match ranges[..] {
+            [range] if !range.system.is_empty() => {
+                (range.relation, range.system.iter().find(|it| it.0 == name).cloned())
+            }
+            [] | [_] => bail!(UNDEFINED_COLUMN, "column \"{name}\" does not exist"),
+            _ => bail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous"),
+        };
+        relation.into_iter().for_each(|relation| self.need(relation, Privileges::SELECT));
+        let (_, expr) = found.ok_or_else(|| Error::unsupported(format!("system column \"{name}\" in this place")))?;
+        Ok(Output::new(name, expr))
+    }
+
     pub(super) fn whole_row(&mut self, names: &[String], pos: u32) -> Result<Expr> {
+        if let Some(variable) = self.variable_for_range(names)? {
+            return Ok(variable);
+        }
         let range = self.find_range(names).map_err(|error| error.at(pos))?;
+        let origins = Vec::from_iter(range.row_columns().iter().filter(|it| !it.is_hidden).filter_map(|it| it.origin));
         let (relation, fields) = (range.relation, visible_fields(range.row_columns()));
         let row = range.whole_row(fields.clone());
         if range.row.is_some() {
@@ -336,11 +366,22 @@ impl Binder<'_, '_> {
             self.written_fields.push((fields, written));
         }
         relation.into_iter().for_each(|relation| self.need(relation, Privileges::SELECT));
+        origins
+            .into_iter()
+            .filter(|_| relation.is_some())
+            .for_each(|origin| self.need_column(origin, Privileges::SELECT));
         Ok(self.refer(Output::new("", row), pos)?.expr)
     }
 
     /// The columns of `*` or `t.*`.
     pub(super) fn star(&mut self, names: &[String], pos: u32) -> Result<Vec<Output>> {
+        if let Some(variable) = self.variable_for_range(names)? {
+            let (record, fields) = self.with_fields(variable)?;
+            let field = |(index, (name, ty)): (usize, &(String, Type))| {
+                Output::new(name, self.field_at(record.clone(), index, *ty))
+            };
+            return Ok(fields.iter().enumerate().map(field).collect());
+        }
         let ranges: Vec<_> = match names {
             [] => self.level.open_ranges().collect(),
             _ => vec![self.find_range(names).map_err(|error| error.at(pos))?],
@@ -364,7 +405,7 @@ impl Binder<'_, '_> {
         if let Some(dependencies) = self.own_dependencies() {
             dependencies.columns.extend(column.origin);
         }
-        column.origin.iter().for_each(|(relation, _)| self.need(*relation, Privileges::SELECT));
+        column.origin.into_iter().for_each(|origin| self.need_column(origin, Privileges::SELECT));
         Ok(Output { is_hidden: false, ..column })
     }
 }

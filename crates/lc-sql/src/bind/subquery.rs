@@ -3,7 +3,7 @@
 use lc_sql_syntax::ast::{self, ExprKind, Quantifier};
 use lc_sql_types::{Comparison, Result, Type, error};
 
-use super::expr::array_of;
+use super::expr::{array_of, stacked_if};
 use super::{Binder, Clause};
 use crate::plan::node::{Node, Subplan, Usage};
 use crate::plan::{Expr, Op};
@@ -78,7 +78,7 @@ impl Binder<'_, '_> {
         let expr = match (usage, &outputs[..]) {
             (Usage::Exists, _) => self.add_subplan(usage, node, vec![], Type::BOOL),
             (Usage::Array, &[Expr { ty, typmod, .. }]) => {
-                self.add_subplan(usage, node, outputs, array_of(ty)?).with_typmod(typmod)
+                stacked_if(ty.is_array(), self.add_subplan(usage, node, outputs, array_of(ty)?).with_typmod(typmod))
             }
             (_, &[Expr { ty, typmod, .. }]) => self.add_subplan(usage, node, outputs, ty).with_typmod(typmod),
             _ => return Err(error!(SYNTAX_ERROR, "subquery must return only one column").at(pos)),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Copy, CopySource, Name};
+use lc_sql_syntax::ast::{Copy, CopySource, Event, Name};
 use lc_sql_txn::{LockMode, LockName, LockWait, Partition};
 use lc_sql_types::{Result, Value, bail, utf8};
 
@@ -16,7 +16,9 @@ use crate::memory::Reservation;
 use crate::plan::Op;
 use crate::schema::{Column, ColumnDefault, Oid, Relation, Table};
 use crate::statement::Route;
-use crate::table::{Attempt, Writer, check_interrupts_at, locked_schema, nearest, row_count, rules};
+use crate::table::{
+    Attempt, Writer, check_interrupts_at, fire_after_statement, locked_schema, nearest, row_count, rules,
+};
 
 /// How much of a bad value an error shows.
 const SHOWN_BYTES_MAX: usize = 100;
@@ -56,7 +58,12 @@ fn find_table(cx: &Context, name: &Name) -> Result<Arc<Table>> {
     let Relation::Table(table) = find_relation(cx, name)? else {
         bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a table", name.name);
     };
-    access::require(cx, table.oid, Privileges::INSERT).map(|()| table.clone())
+    if crate::policy::applicable(cx, table, None)?.is_some() {
+        return Err(
+            lc_sql_types::Error::unsupported("COPY FROM with row-level security").with_hint("Use INSERT instead.")
+        );
+    }
+    access::require_columns(cx, table.oid, Privileges::INSERT, std::iter::empty()).map(|()| table.clone())
 }
 
 /// The filter sees a row before its generated columns are computed.
@@ -115,8 +122,13 @@ impl CopyIn {
             copy.filter.as_ref().map(|it| RowExpr::bind(cx, it, Some(&table), Clause::Check, None)).transpose()?;
         filter.iter().try_for_each(|filter| refuse_generated(filter, &table))?;
         let mut writer = Writer::new(cx, &table)?;
-        writer.allow_bulk();
-        let random = defaults.iter().filter(|(_, default)| default.expr().is_random_uuid());
+        let runs_code = rules(cx, &table)?.runs_code;
+        if !runs_code {
+            writer.allow_bulk();
+        }
+        access::require_columns(cx, table.oid, Privileges::INSERT, positions.iter().map(|at| table.columns[*at].id))?;
+        writer.begin(cx, Event::Insert, std::iter::empty())?;
+        let random = defaults.iter().filter(|(_, default)| default.expr().is_random_uuid() && !runs_code);
         writer.random.inserted = random.map(|(at, _)| table.columns[*at].id).collect();
         let (is_binary, header, row) =
             (options.format == Format::Binary, options.header, vec![Value::Null; table.columns.len()]);
@@ -132,7 +144,7 @@ impl CopyIn {
             row,
             line: 1,
             count: 0,
-            batch: cx.schema.regions().map(|_| Vec::new()),
+            batch: cx.schema.regions().filter(|_| !runs_code).map(|_| Vec::new()),
             batch_bytes: 0,
             batch_memory: cx.reserve(),
         };
@@ -168,6 +180,7 @@ impl CopyIn {
         self.load(cx, true)?;
         self.target.flush(cx)?;
         self.target.writer.finish(cx)?;
+        fire_after_statement(cx)?;
         Ok(self.target.count)
     }
 
@@ -201,6 +214,9 @@ impl Target {
         if fields.len() > self.positions.len() {
             bail!(BAD_COPY_FILE_FORMAT, "extra data after last expected column");
         }
+        if !self.table.triggers.is_empty() {
+            self.row.fill(Value::Null);
+        }
         for &at in &self.positions {
             let column = &self.table.columns[at];
             let Some(field) = fields.next() else {
@@ -214,6 +230,9 @@ impl Target {
         if let Some(filter) = &self.filter
             && !matches!(filter.eval(cx, &self.row)?, Value::Bool(true))
         {
+            return Ok(());
+        }
+        if !self.writer.before_row(cx, None, Some(&mut self.row))? {
             return Ok(());
         }
         self.count += 1;

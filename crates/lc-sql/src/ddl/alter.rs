@@ -8,8 +8,8 @@ use lc_sql_types::{Error, Result, SqlState, bail};
 
 use super::dependency::{Item, Part};
 use super::{
-    column, constraint, drop, enum_type, locality, lookup, names, options, region_schema, rename, retype, save,
-    sequence, skip_duplicate, skip_missing, without_position, zone,
+    column, constraint, drop, enum_type, locality, lookup, member, names, options, region_schema, rename, retype, save,
+    sequence, skip_duplicate, skip_missing, trigger, user_type, view, without_position, zone,
 };
 use crate::context::Context;
 use crate::schema::{Object, Oid, Table};
@@ -46,10 +46,16 @@ fn phase(action: &AlterAction) -> Phase {
 /// Each of these modes covers the smaller ones. An index has no lock of its own, so its table's stands for it.
 fn lock_mode(kind: ObjectKind, action: &AlterAction) -> LockMode {
     match action {
-        AlterAction::ValidateConstraint(_) | AlterAction::SetOptions(_) | AlterAction::ResetOptions(_) => {
-            LockMode::ShareUpdateExclusive
+        AlterAction::SetOptions(_) | AlterAction::ResetOptions(_) if kind == ObjectKind::View => {
+            LockMode::AccessExclusive
         }
+        AlterAction::ValidateConstraint(_)
+        | AlterAction::SetOptions(_)
+        | AlterAction::ResetOptions(_)
+        | AlterAction::Tune(_)
+        | AlterAction::AlterColumn { action: ColumnAction::Tune, .. } => LockMode::ShareUpdateExclusive,
         AlterAction::AddConstraint(ast::Constraint { kind: ast::ConstraintKind::ForeignKey(_), .. })
+        | AlterAction::SetTriggers { .. }
         | AlterAction::Sequence(_) => LockMode::ShareRowExclusive,
         AlterAction::SetLocality(_) | AlterAction::ConfigureZone(_) => LockMode::Exclusive,
         AlterAction::Rename(_) if kind == ObjectKind::Index => LockMode::Exclusive,
@@ -82,8 +88,8 @@ pub(super) fn alter(
     actions.sort_by_key(|action| phase(action));
     for group in actions.chunk_by(|a, b| phase(a) == phase(b)) {
         match phase(group[0]) {
-            Phase::Types => retype::change_types(cx, &table_to_alter(cx, oid)?, group)?,
-            Phase::NewColumns => add_columns(cx, oid, group)?,
+            Phase::Types if kind != ObjectKind::Type => retype::change_types(cx, &table_to_alter(cx, oid)?, group)?,
+            Phase::NewColumns if kind != ObjectKind::Type => add_columns(cx, oid, group)?,
             _ => group.iter().try_for_each(|action| apply(cx, oid, action))?,
         }
     }
@@ -126,6 +132,7 @@ fn apply(cx: &mut Context, oid: Oid, action: &AlterAction) -> Result<()> {
             }
             save(cx, table)
         }
+        (AlterAction::Tune(None), _) => Ok(()),
         (_, object) if object.header().oid != oid => {
             bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on an index")
         }
@@ -137,17 +144,18 @@ fn apply(cx: &mut Context, oid: Oid, action: &AlterAction) -> Result<()> {
             enum_type::add_label(cx, &old, label, *if_not_exists, neighbor.as_deref(), *before)
         }
         (AlterAction::RenameLabel { from, to }, Object::Enum(old)) => enum_type::rename_label(cx, &old, from, to),
-        (
-            AlterAction::SetOptions(_)
-            | AlterAction::ResetOptions(_)
-            | AlterAction::AlterColumn { action: ColumnAction::SetDefault(_), .. },
-            Object::View(_),
-        ) => Err(Error::unsupported("changing the options or defaults of a view")),
+        (AlterAction::SetOptions(given), Object::View(old)) => view::alter_options(cx, &old, given, &[]),
+        (AlterAction::ResetOptions(given), Object::View(old)) => view::alter_options(cx, &old, &[], given),
+        (AlterAction::AlterColumn { action: ColumnAction::SetDefault(_), .. }, Object::View(_)) => {
+            Err(Error::unsupported("a default for a column of a view"))
+        }
+        (_, Object::Composite(old)) => user_type::alter_composite(cx, &old, action),
+        (_, Object::Domain(old)) => user_type::alter_domain(cx, &old, action),
         _ => alter_table(cx, table_to_alter(cx, oid)?, action),
     }
 }
 
-fn alter_table(cx: &mut Context, table: Table, action: &AlterAction) -> Result<()> {
+fn alter_table(cx: &mut Context, mut table: Table, action: &AlterAction) -> Result<()> {
     let mut drop_part = |part: Result<Part>, if_exists, cascade| match part {
         Ok(part) => drop::drop_items(cx, &[Item { object: table.oid, part }], cascade),
         Err(missing) => skip_missing(cx, if_exists, missing),
@@ -173,6 +181,21 @@ fn alter_table(cx: &mut Context, table: Table, action: &AlterAction) -> Result<(
         AlterAction::ConfigureZone(given) => zone::configure(cx, &table, given),
         AlterAction::RenameConstraint { from, to } => rename::rename_constraint(cx, table, from, to),
         AlterAction::AlterConstraint { name, deferral } => constraint::set_deferral(cx, table, name, *deferral),
+        AlterAction::SetTriggers { name, includes_keys, mode } => {
+            trigger::set_mode(cx, table, name.as_deref(), *includes_keys, *mode)
+        }
+        AlterAction::EnableRowSecurity(is_on) => {
+            table.security.is_enabled = *is_on;
+            save(cx, table)
+        }
+        AlterAction::ForceRowSecurity(is_on) => {
+            table.security.is_forced = *is_on;
+            save(cx, table)
+        }
+        AlterAction::Tune(Some(index)) if table.indexes.iter().any(|it| it.name == *index) => Ok(()),
+        AlterAction::Tune(Some(index)) => {
+            bail!(UNDEFINED_OBJECT, "index \"{index}\" for table \"{}\" does not exist", table.name)
+        }
         AlterAction::ValidateConstraint(name) => constraint::validate(cx, table, name),
         _ => bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on table \"{}\"", table.name),
     }
@@ -194,11 +217,22 @@ pub(super) fn comment(
     member: Option<&str>,
     text: Option<String>,
 ) -> Result<()> {
-    let oid = lookup::open(cx, kind, name, LockMode::ShareUpdateExclusive)?;
+    if kind == ObjectKind::Extension
+        && name.name == crate::system::PLPGSQL
+        && text.as_deref() == Some(crate::system::EXTENSIONS[0].2)
+    {
+        return Ok(());
+    }
+    let of_domain = kind == ObjectKind::Constraint && lookup::find(cx, ObjectKind::Domain, name).is_ok();
+    let oid =
+        lookup::open(cx, if of_domain { ObjectKind::Domain } else { kind }, name, LockMode::ShareUpdateExclusive)?;
     let (mut object, text) = (lookup::object(cx, oid)?, text.filter(|text| !text.is_empty()));
     let expected = match (kind, &object) {
-        (ObjectKind::Column, Object::View(_)) => ObjectKind::View,
-        (ObjectKind::Column | ObjectKind::Constraint, _) => ObjectKind::Table,
+        (ObjectKind::Column | ObjectKind::Trigger, Object::View(_)) => ObjectKind::View,
+        (ObjectKind::Column, Object::Composite(_)) => ObjectKind::Type,
+        (ObjectKind::Column | ObjectKind::Constraint | ObjectKind::Trigger | ObjectKind::Policy, _) => {
+            ObjectKind::Table
+        }
         _ => kind,
     };
     lookup::require_kind(&cx.schema, oid, expected)?;
@@ -210,6 +244,16 @@ pub(super) fn comment(
         (ObjectKind::Constraint, Some(name), Object::Table(table)) => {
             let at = constraint::position(table, name)?;
             Arc::make_mut(table).constraints[at].comment = text;
+        }
+        (ObjectKind::Constraint, Some(name), Object::Domain(domain)) => {
+            let Some(check) = Arc::make_mut(domain).checks.iter_mut().find(|it| it.name == name) else {
+                bail!(UNDEFINED_OBJECT, "constraint \"{name}\" for domain does not exist");
+            };
+            check.comment = text;
+        }
+        (ObjectKind::Trigger | ObjectKind::Policy, Some(name), object) => {
+            let oid = member::find(object, kind, name)?;
+            member::change(object, oid, |_, comment| comment.clone_from(&text));
         }
         (ObjectKind::Index, _, Object::Table(table)) => {
             Arc::make_mut(table)

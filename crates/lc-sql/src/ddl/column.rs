@@ -6,18 +6,18 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Volatility, bail, can_cast};
 
 use super::dependency::Item;
-use super::lookup::{self, enum_of};
+use super::lookup;
 use super::{collation, drop, locality, save, sequence, skip_missing, text, without_position};
-use crate::bind::{Clause, RowExpr, resolve_type};
+use crate::bind::{Clause, RowExpr, resolve_declared};
 use crate::context::Context;
-use crate::schema::{Column, ColumnDefault, ColumnId, Object, Table};
+use crate::schema::{Column, ColumnDefault, ColumnId, Declared, Object, Table};
 use crate::statement::Plan;
 use crate::table::{bind_default, rewrite, validate_not_null};
 
 /// Dropped columns count too, as in PostgreSQL.
 const COLUMNS_MAX: ColumnId = 1600;
 
-/// Lightcone lacks these system columns, but a table that used their names could not be moved to PostgreSQL.
+/// The names of PostgreSQL's system columns.
 const RESERVED: [&str; 6] = ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"];
 
 pub(super) fn require_free_name(relation: &str, columns: &[Column], name: &str) -> Result<()> {
@@ -49,8 +49,13 @@ pub(super) fn require_storable(name: &str, ty: Type) -> Result<()> {
 }
 
 /// Appends a column without a default, and returns its position.
-pub(super) fn push(table: &mut Table, name: &str, (ty, typmod): (Type, i32), not_null: bool) -> Result<usize> {
-    let column = Column { not_null, ..Column::new(table.last_column + 1, name, ty, typmod) };
+pub(super) fn push(
+    table: &mut Table,
+    name: &str,
+    Declared { ty, typmod, domain }: Declared,
+    not_null: bool,
+) -> Result<usize> {
+    let column = Column { not_null, domain, ..Column::new(table.last_column + 1, name, ty, typmod) };
     check_new(&table.columns, &column)?;
     require_free_name(&table.name, &[], name)?;
     table.last_column = column.id;
@@ -60,7 +65,7 @@ pub(super) fn push(table: &mut Table, name: &str, (ty, typmod): (Type, i32), not
 
 /// Appends a column with the name, type and collation of another, and returns its position.
 pub(super) fn push_like(table: &mut Table, model: &Column) -> Result<usize> {
-    let at = push(table, &model.name, (model.ty, model.typmod), model.not_null)?;
+    let at = push(table, &model.name, model.declared(), model.not_null)?;
     table.columns[at].collation = model.collation;
     Ok(at)
 }
@@ -70,6 +75,13 @@ pub(super) fn of_query(cx: &mut Context, plan: &Plan, names: &[String]) -> Resul
     let mut columns = Vec::new();
     for ((output, derivation), id) in plan.columns.iter().flatten().zip(&plan.collations).zip(1..) {
         let mut column = Column::new(id, names.get(columns.len()).unwrap_or(&output.name), output.ty, output.typmod);
+        let origin = cx
+            .schema
+            .object(output.table)
+            .into_iter()
+            .flat_map(Object::columns)
+            .find(|it| it.id as i16 == output.attribute);
+        column.domain = origin.filter(|it| it.ty == output.ty).and_then(|it| it.domain);
         column.collation = collation::inherited(cx, *derivation)?;
         check_new(&columns, &column)?;
         columns.push(column);
@@ -77,22 +89,20 @@ pub(super) fn of_query(cx: &mut Context, plan: &Plan, names: &[String]) -> Resul
     if names.len() > columns.len() {
         bail!(SYNTAX_ERROR, "too many column names were specified");
     }
-    let enums: Vec<_> = columns.iter().filter_map(|column| enum_of(column.ty)).collect();
+    let types: Vec<_> =
+        columns.iter().filter_map(|it| lookup::definition_of(&cx.schema, it.declared().named())).collect();
     lookup::with_locks(cx, LockMode::AccessShare, |cx| {
-        match enums.iter().find(|oid| cx.schema.object(**oid).is_none()) {
+        match types.iter().find(|oid| cx.schema.object(**oid).is_none()) {
             Some(oid) => bail!(UNDEFINED_OBJECT, "type with OID {oid} does not exist"),
-            None => Ok(((), enums.clone())),
+            None => Ok(((), types.clone())),
         }
     })?;
     Ok(columns)
 }
 
 /// Resolves and locks the type of a column.
-pub(super) fn lock_type(cx: &mut Context, name: &TypeName) -> Result<(Type, i32)> {
-    lookup::with_locks(cx, LockMode::AccessShare, |cx| {
-        let (ty, typmod) = resolve_type(cx, name)?;
-        Ok(((ty, typmod), enum_of(ty).into_iter().collect()))
-    })
+pub(super) fn lock_type(cx: &mut Context, name: &TypeName) -> Result<Declared> {
+    lookup::lock_declared(cx, |cx| resolve_declared(cx, name))
 }
 
 fn serial_type(name: &TypeName) -> Option<Type> {
@@ -109,7 +119,9 @@ pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDe
     let ColumnDef { name, ty, collation, not_null, default, identity, generated, hidden: _ } = definition;
     let Some(serial) = serial_type(ty) else {
         let at = push(table, &name.name, lock_type(cx, ty)?, *not_null || identity.is_some())?;
-        table.columns[at].collation = collation::written(cx, collation.as_ref(), table.columns[at].ty)?;
+        let of_domain = table.columns[at].domain.and_then(|it| cx.schema.domain(it)).map(|it| it.value.collation);
+        let written = collation::written(cx, collation.as_ref(), table.columns[at].ty)?;
+        table.columns[at].collation = of_domain.filter(|_| collation.is_none()).unwrap_or(written);
         return Ok(at);
     };
     if ty.array {
@@ -124,7 +136,7 @@ pub(super) fn declare(cx: &mut Context, table: &mut Table, definition: &ColumnDe
         );
     }
     collation::written(cx, collation.as_ref(), serial)?;
-    push(table, &name.name, (serial, serial.typmod(&ty.modifiers)?), true)
+    push(table, &name.name, Declared { typmod: serial.typmod(&ty.modifiers)?, ..serial.into() }, true)
 }
 
 pub(super) fn define_default(cx: &mut Context, table: &mut Table, at: usize, definition: &ColumnDef) -> Result<()> {
@@ -186,7 +198,7 @@ pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) ->
     check_generated(&table)?;
     match bind_default(cx, &table, &table.columns[at])? {
         Some(value) if table.columns[at].is_generated() || value.volatility() == Volatility::Volatile => {
-            let change = table.columns[at].default_sql().map(|sql| (at, sql));
+            let change = cx.schema.default_sql(&table.columns[at]).map(|sql| (at, sql));
             rewrite(cx, &table.clone(), &mut table, change.as_slice())?;
         }
         value => {
@@ -197,6 +209,7 @@ pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) ->
             }
         }
     }
+    super::user_type::validate_column(cx, &table, &table.columns[at])?;
     save(cx, table)
 }
 
@@ -262,6 +275,7 @@ pub(super) fn alter(cx: &mut Context, mut table: Table, name: &str, action: &Col
         (ColumnAction::DropExpression { if_exists }, _) => {
             skip_missing(cx, *if_exists, wrong_state("is not a stored generated column"))?
         }
+        (ColumnAction::Tune, _) => return Ok(()),
         (ColumnAction::SetType { .. }, _) => return Err(Error::internal("a type change has no phase of its own")),
     }
     table.columns[at] = new;

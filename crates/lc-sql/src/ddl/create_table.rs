@@ -11,25 +11,13 @@ use super::{column, constraint, index, locality, lookup, names, namespace, optio
 use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Locality, Object, Oid, Table};
+use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Object, Oid, Table};
 use crate::statement::{Execution, Plan};
 use crate::table::Writer;
 
 fn empty(cx: &Context, header: Header, options: &[NamedOption]) -> Result<Table> {
     let (options, storage) = (options::new(options)?, cx.txn.create_storage()?);
-    let (locality, partitions) = (Locality::Primary, Partitions::MAIN);
-    Ok(Table {
-        rewrites: Vec::new(),
-        header,
-        storage,
-        columns: vec![],
-        last_column: 0,
-        indexes: vec![],
-        constraints: vec![],
-        options,
-        locality,
-        partitions,
-    })
+    Ok(Table { storage, options, partitions: Partitions::MAIN, ..Table::of_columns(&header, &[]) })
 }
 
 pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
@@ -78,7 +66,8 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
 fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Object> {
     let oid = lookup::open_with(cx, &like.table, LockMode::AccessShare, Privileges::SELECT)
         .map_err(|error| error.at(like.table.pos.0))?;
-    let Some(model @ (Object::Table(_) | Object::View(_))) = cx.schema.object(oid).cloned() else {
+    let Some(model @ (Object::Table(_) | Object::View(_) | Object::Composite(_))) = cx.schema.object(oid).cloned()
+    else {
         bail!(WRONG_OBJECT_TYPE, "relation \"{}\" is invalid in LIKE clause", like.table.name);
     };
     let (first, includes) = (table.columns.len(), |what| like.including.contains(&what));
@@ -154,7 +143,9 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     // The query needs the descriptors that belong to its snapshot.
     let schema = cx.session.schemas.load(cx.txn, &cx.snapshot)?;
     cx.schema = schema.clone();
-    let plan = Plan::of_query(cx, &create.query)?;
+    let (names, types, values) =
+        cx.session.code.ddl_variables.take().map_or_else(Default::default, |it| (Some(it.0), it.1, it.2));
+    let plan = Plan::prepare_with(cx, &ast::Statement::Query(create.query.clone()), &types, false, names)?;
     lookup::refresh(cx)?;
     let Some(header) = names::new_relation(cx, &create.name, create.temporary, create.if_not_exists)? else {
         return Ok(None);
@@ -163,7 +154,7 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     let columns = column::of_query(cx, &plan, &create.columns)?;
     // A rerun of the query undoes the writes since its snapshot, and must not undo a new temporary namespace.
     (cx.snapshot, cx.schema) = (cx.txn.refreshed(&cx.snapshot), schema);
-    let execution = create.with_data.then(|| Execution::start(cx, &plan, Vec::new())).transpose()?;
+    let execution = create.with_data.then(|| Execution::start(cx, &plan, values)).transpose()?;
     let mut table = empty(cx, header, &create.options)?;
     for column in columns {
         column::push_like(&mut table, &column)?;

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Environment, Type};
 
-use super::lookup::{enum_of, kind_of};
+use super::lookup::{definition_of, kind_of};
 use super::noun;
 use crate::context::Context;
-use crate::schema::{ColumnId, ConstraintKind, Object, Oid, Relation, Schema, Table};
+use crate::schema::{Column, ColumnId, ConstraintKind, Object, Oid, Relation, Schema, Table, View};
 
 /// Something that can be dropped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -24,6 +24,8 @@ pub(super) enum Part {
     Default(ColumnId),
     Constraint(Oid),
     Index(Oid),
+    /// A trigger or policy.
+    Member(Oid),
 }
 
 #[derive(Clone, Copy)]
@@ -63,8 +65,11 @@ impl Item {
         let name = |ty, oid| cx.object_name(ty, oid).ok().flatten();
         let object = cx.schema.object(self.object)?;
         let whole = match (cx.schema.relation(self.object), object) {
+            (_, Object::Function(it)) => format!("function {}", name(Type::REGPROCEDURE, it.oid)?),
+            (_, Object::Extension(it)) => format!("extension {}", it.name),
+            (_, Object::Statistics(it)) => format!("statistics object {}", it.name),
             (Some(relation), _) => format!("{} {}", noun(kind_of(relation)), name(Type::REGCLASS, self.object)?),
-            (_, Object::Enum(_)) => format!("type {}", name(Type::REGTYPE, self.object)?),
+            (_, Object::Enum(_) | Object::Domain(_)) => format!("type {}", name(Type::REGTYPE, self.object)?),
             _ => format!("schema {}", quote_ident(&object.header().name)),
         };
         let column = |id| object.columns().iter().find(|column| column.id == id).map(|column| &column.name);
@@ -72,7 +77,13 @@ impl Item {
             Part::Whole => whole,
             Part::Column(id) => format!("column {} of {whole}", column(id)?),
             Part::Default(id) => format!("default value for column {} of {whole}", column(id)?),
-            Part::Constraint(oid) => format!("constraint {} on {whole}", cx.schema.constraint(oid)?.1.name),
+            Part::Constraint(oid) => {
+                format!("constraint {} on {whole}", object.constraints().iter().find(|it| it.oid == oid)?.name)
+            }
+            Part::Member(oid) => match cx.schema.trigger(oid) {
+                Some((_, trigger)) => format!("trigger {} on {whole}", trigger.name),
+                None => format!("policy {} on {whole}", object.policies().iter().find(|it| it.oid == oid)?.name),
+            },
             Part::Index(oid) => format!("index {}", name(Type::REGCLASS, oid)?),
         })
     }
@@ -87,24 +98,68 @@ impl<'a> Graph<'a> {
             match object {
                 Object::Table(table) => graph.add_table(table),
                 Object::View(view) => {
-                    graph.add_objects(whole, &view.query.objects);
-                    let used = view.sources.iter().filter(|source| source.used);
-                    graph.add(whole, false, used.map(|source| Item::column(source.relation, source.id)));
+                    graph.add_query(whole, view);
+                    view.columns.iter().for_each(|column| graph.add_type(whole, column));
                 }
+                Object::Composite(it) => {
+                    it.columns.iter().for_each(|column| graph.add_type(Item::column(it.oid, column.id), column))
+                }
+                Object::Domain(domain) => {
+                    graph.add_type(whole, &domain.value);
+                    domain.value.expression().into_iter().for_each(|it| graph.add_objects(whole, &it.objects));
+                    for check in &domain.checks {
+                        if let ConstraintKind::Check(it) = &check.kind {
+                            graph.add_objects(Item { part: Part::Constraint(check.oid), ..whole }, &it.objects);
+                        }
+                    }
+                }
+                Object::Function(function) => {
+                    graph.add_objects(whole, &function.needs());
+                    graph.add(
+                        whole,
+                        false,
+                        function.types().filter_map(|it| definition_of(schema, it.ty)).map(Item::whole),
+                    );
+                }
+                Object::Statistics(it) => graph.add(whole, true, [Item::whole(it.table)]),
                 Object::Sequence(sequence) => {
                     graph.add(whole, true, sequence.owned_by.map(|(table, id)| Item::column(table, id)))
                 }
-                Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) => {}
+                Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) | Object::Extension(_) => {}
             }
+            graph.add_members(object);
         }
         graph
+    }
+
+    fn add_members(&mut self, object: &Object) {
+        let member = |oid| Item { object: object.header().oid, part: Part::Member(oid) };
+        for trigger in object.triggers() {
+            let columns = trigger.columns.iter().chain(trigger.condition.iter().flat_map(|it| &it.columns));
+            self.add(member(trigger.oid), false, columns.map(|id| Item::column(object.header().oid, *id)));
+            self.add_objects(member(trigger.oid), &[trigger.function]);
+            trigger.condition.iter().for_each(|it| self.add_objects(member(trigger.oid), &it.objects));
+        }
+        for policy in object.policies() {
+            policy.conditions().for_each(|view| self.add_query(member(policy.oid), view));
+        }
+    }
+
+    fn add_query(&mut self, dependent: Item, view: &View) {
+        self.add_objects(dependent, &view.query.objects);
+        let used = view.sources.iter().filter(|source| source.used);
+        self.add(dependent, false, used.map(|source| Item::column(source.relation, source.id)));
+    }
+
+    fn add_type(&mut self, dependent: Item, column: &Column) {
+        self.add(dependent, false, definition_of(self.schema, column.declared().named()).map(Item::whole));
     }
 
     fn add_table(&mut self, table: &Table) {
         let item = |part| Item { object: table.oid, part };
         let own = |id| Item::column(table.oid, id);
         for column in &table.columns {
-            self.add(own(column.id), false, enum_of(column.ty).map(Item::whole));
+            self.add_type(own(column.id), column);
             let Some(expression) = column.expression() else { continue };
             let dependent = if column.is_generated() { own(column.id) } else { item(Part::Default(column.id)) };
             self.add(dependent, true, [own(column.id)]);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Name, ObjectKind, SequenceOption};
+use lc_sql_syntax::ast::{Event, Name, ObjectKind, SequenceOption, Timing};
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, SqlState, error};
 
@@ -84,12 +84,12 @@ pub(super) fn drop_items(cx: &mut Context, targets: &[Item], cascade: bool) -> R
             .session
             .notice(error!(SUCCESSFUL_COMPLETION, "drop cascades to {count} other objects").with_detail(lines)),
     }
-    items.into_iter().try_for_each(|item| remove(cx, item))
+    remove_all(cx, items)
 }
 
 /// Drops an item with its dependents, without a notice.
 pub(super) fn drop_quietly(cx: &mut Context, target: Item) -> Result<()> {
-    lock_closure(cx, &[target])?.0.into_iter().try_for_each(|item| remove(cx, item))
+    lock_closure(cx, &[target]).and_then(|(items, _)| remove_all(cx, items))
 }
 
 fn lock_closure(cx: &mut Context, targets: &[Item]) -> Result<(BTreeSet<Item>, Vec<Edge>)> {
@@ -100,9 +100,16 @@ fn lock_closure(cx: &mut Context, targets: &[Item]) -> Result<(BTreeSet<Item>, V
     })
 }
 
+/// Whole objects go first, so that none of them keeps another from losing a part.
+fn remove_all(cx: &mut Context, items: BTreeSet<Item>) -> Result<()> {
+    let (wholes, parts): (Vec<_>, Vec<_>) = items.into_iter().partition(|item| item.part == Part::Whole);
+    wholes.into_iter().chain(parts).try_for_each(|item| remove(cx, item))
+}
+
 fn remove(cx: &mut Context, item: Item) -> Result<()> {
     let mut table = match (cx.schema.object(item.object).cloned(), item.part) {
         (Some(object), Part::Whole) => {
+            super::require_idle(cx, &object)?;
             match object {
                 Object::Table(table) => {
                     access::note(cx, &table, table.partitions, Use::Write);
@@ -110,9 +117,22 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
                 }
                 Object::Sequence(sequence) => cx.txn.drop_storage(sequence.storage)?,
                 Object::Enum(_) => region_schema::require_other_type(&cx.schema, item.object)?,
-                Object::Namespace(_) | Object::View(_) | Object::Regions(_) => {}
+                _ => {}
             }
             return cx.session.schemas.write(cx.txn, &mut cx.schema, item.object, None);
+        }
+        (Some(mut object), Part::Member(oid)) => {
+            object.triggers_mut().into_iter().for_each(|all| all.retain(|it| it.oid != oid));
+            object.policies_mut().into_iter().for_each(|all| all.retain(|it| it.oid != oid));
+            return save(cx, object);
+        }
+        (Some(Object::Composite(mut it)), Part::Column(id)) => {
+            Arc::make_mut(&mut it).columns.retain(|column| column.id != id);
+            return save(cx, Object::Composite(it));
+        }
+        (Some(Object::Domain(mut it)), Part::Constraint(oid)) => {
+            Arc::make_mut(&mut it).checks.retain(|check| check.oid != oid);
+            return save(cx, Object::Domain(it));
         }
         (Some(Object::Table(table)), _) => Arc::unwrap_or_clone(table),
         _ => return Ok(()),
@@ -145,7 +165,8 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
         all.iter().try_for_each(|oid| access::require(cx, *oid, Privileges::TRUNCATE))?;
         Ok((all.clone(), all))
     })?;
-    for oid in all {
+    fire_for_truncate(cx, &all, Timing::Before)?;
+    for &oid in &all {
         lookup::require_no_deferred_checks(cx, "TRUNCATE", oid)?;
         let mut table = lookup::table(cx, oid)?;
         if !named.contains(&oid) {
@@ -161,6 +182,16 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
                 super::rights::require_ownership(cx, owned)?;
                 sequence::alter(cx, owned, &[SequenceOption::Restart(None)])?;
             }
+        }
+    }
+    fire_for_truncate(cx, &all, Timing::After)
+}
+
+fn fire_for_truncate(cx: &mut Context, tables: &[Oid], timing: Timing) -> Result<()> {
+    for oid in tables {
+        if let Some(table) = cx.schema.table(*oid).filter(|it| !it.triggers.is_empty()).cloned() {
+            crate::table::fire_for_statement(cx, &table, timing, Event::Truncate)?;
+            lookup::refresh(cx)?;
         }
     }
     Ok(())

@@ -76,7 +76,7 @@ pub(super) fn resolve(cx: &mut Context, table: &mut Table, given: &ast::Locality
 /// Existing rows keep their home region.
 fn add_region_column(cx: &mut Context, table: &mut Table, regions: &Regions) -> Result<ColumnId> {
     let ty = Type::enumeration(regions.enum_type);
-    let at = column::push(table, REGION_COLUMN, (ty, -1), true)?;
+    let at = column::push(table, REGION_COLUMN, ty.into(), true)?;
     let mut default = parse_expr("default_to_database_primary_region(gateway_region())")?;
     text::add_cast(&cx.schema, &mut default, ty);
     table.columns[at].default = column::default(cx, &table.columns[at], Some(&default))?;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::{self, Name, ObjectKind};
 use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId};
-use lc_sql_types::{Error, FIRST_USER_OID, Result, SqlState, Type, bail, error};
+use lc_sql_types::{Error, Result, SqlState, Type, bail, error};
 
 use super::{noun, skip_missing};
 use crate::context::Context;
-use crate::schema::{Column, Object, Oid, Relation, Schema, Table};
+use crate::schema::{Column, Declared, Object, Oid, Relation, Schema, Table};
 use crate::{access, system};
 
 pub(super) const SYSTEM_NAMESPACES: [&str; 2] = ["pg_catalog", "information_schema"];
@@ -84,9 +84,17 @@ pub(super) fn table(cx: &Context, oid: Oid) -> Result<Table> {
     cx.schema.table(oid).map(|table| Table::clone(table)).ok_or_else(|| Error::internal("a locked table is missing"))
 }
 
-/// The enum that a type depends on.
-pub(super) fn enum_of(ty: Type) -> Option<Oid> {
-    Some(ty.base().oid()).filter(|oid| *oid >= FIRST_USER_OID)
+/// The object that a type depends on.
+pub(super) fn definition_of(schema: &Schema, ty: Type) -> Option<Oid> {
+    ty.definition().or_else(|| schema.definition_of(ty).map(|it| it.oid))
+}
+
+/// Resolves a type, and locks its definition.
+pub(super) fn lock_declared(cx: &mut Context, resolve: impl Fn(&Context) -> Result<Declared>) -> Result<Declared> {
+    with_locks(cx, LockMode::AccessShare, |cx| {
+        let declared = resolve(cx)?;
+        Ok((declared, definition_of(&cx.schema, declared.named()).into_iter().collect()))
+    })
 }
 
 pub(super) fn kind_of(relation: Relation) -> ObjectKind {
@@ -95,6 +103,7 @@ pub(super) fn kind_of(relation: Relation) -> ObjectKind {
         Relation::View(_) => ObjectKind::View,
         Relation::Sequence(_) => ObjectKind::Sequence,
         Relation::Index(..) => ObjectKind::Index,
+        Relation::Composite(_) => ObjectKind::Type,
     }
 }
 
@@ -147,14 +156,35 @@ pub(crate) fn find_relation<'a>(cx: &'a Context, name: &Name) -> Result<Relation
     found.ok_or_else(|| missing(cx, SqlState::UNDEFINED_TABLE, "relation", name))
 }
 
-/// Finds a namespace, an enum, or for the other kinds any relation.
+/// Finds a namespace, a type, an extension or statistics, or for the other kinds any relation.
 pub(super) fn find(cx: &Context, kind: ObjectKind, name: &Name) -> Result<Oid> {
     check_database(cx, name)?;
     match kind {
         ObjectKind::Schema => find_namespace(cx, &name.name),
-        ObjectKind::Type => {
-            let found = cx.schema.find_enum(cx.session.search_path(), name.schema.as_deref(), &name.name);
-            found.map(|it| it.oid).ok_or_else(|| missing(cx, SqlState::UNDEFINED_OBJECT, "type", name))
+        ObjectKind::Type | ObjectKind::Domain => {
+            let found = cx.schema.find_type(cx.session.search_path(), name.schema.as_deref(), &name.name);
+            let found = found.ok_or_else(|| missing(cx, SqlState::UNDEFINED_OBJECT, "type", name))?;
+            let oid = found.definition().filter(|_| kind == ObjectKind::Type || cx.schema.domain(found).is_some());
+            oid.ok_or_else(|| error!(WRONG_OBJECT_TYPE, "\"{}\" is not a user's {}", name.name, noun(kind)))
+        }
+        ObjectKind::Extension if name.name == system::PLPGSQL => {
+            Err(Error::unsupported("changing the extension plpgsql"))
+        }
+        ObjectKind::Extension => cx
+            .schema
+            .extension(&name.name)
+            .map(|it| it.oid)
+            .ok_or_else(|| missing(cx, SqlState::UNDEFINED_OBJECT, "extension", name)),
+        ObjectKind::Statistics => {
+            let within = |namespace| {
+                cx.schema
+                    .others_named(&name.name)
+                    .find(|it| matches!(it, Object::Statistics(it) if it.namespace == namespace))
+            };
+            let found = cx.schema.search(cx.session.search_path(), name.schema.as_deref(), within);
+            found
+                .map(|it| it.header().oid)
+                .ok_or_else(|| missing(cx, SqlState::UNDEFINED_OBJECT, "statistics object", name))
         }
         _ => find_relation(cx, name).map(Relation::oid),
     }
@@ -182,12 +212,15 @@ pub(super) fn open_with(cx: &mut Context, name: &Name, mode: LockMode, privilege
 }
 
 /// Applies `IF EXISTS` to the outcome of [`open`].
-pub(super) fn optional(cx: &mut Context, if_exists: bool, opened: Result<Oid>) -> Result<Option<Oid>> {
+pub(super) fn optional<T>(cx: &mut Context, if_exists: bool, opened: Result<T>) -> Result<Option<T>> {
     match opened {
         Err(error)
             if matches!(
                 error.state,
-                SqlState::UNDEFINED_TABLE | SqlState::UNDEFINED_OBJECT | SqlState::INVALID_SCHEMA_NAME
+                SqlState::UNDEFINED_TABLE
+                    | SqlState::UNDEFINED_OBJECT
+                    | SqlState::UNDEFINED_FUNCTION
+                    | SqlState::INVALID_SCHEMA_NAME
             ) =>
         {
             skip_missing(cx, if_exists, error).map(|()| None)

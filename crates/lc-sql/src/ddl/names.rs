@@ -7,7 +7,7 @@ use lc_sql_types::{Result, SqlState, bail};
 use super::{lookup, namespace, skip_duplicate};
 use crate::access::OWNER_ROLE;
 use crate::context::Context;
-use crate::schema::{Header, Object, Oid, Relation, Schema, Table};
+use crate::schema::{Header, Object, Oid, Schema, Table};
 
 pub(super) const NAME_BYTES_MAX: usize = 63;
 
@@ -35,12 +35,15 @@ pub(super) fn claim(cx: &mut Context, kind: ObjectKind, namespace: Oid, name: &s
 
 fn require_free(schema: &Schema, kind: ObjectKind, namespace: Oid, name: &str) -> Result<()> {
     let relation = schema.relation_in(namespace, name);
-    if kind != ObjectKind::Type && relation.is_some() {
+    if kind == ObjectKind::Statistics {
+        if schema.others_named(name).any(|it| matches!(it, Object::Statistics(it) if it.namespace == namespace)) {
+            bail!(DUPLICATE_OBJECT, "statistics object \"{name}\" already exists");
+        }
+        return Ok(());
+    } else if kind != ObjectKind::Type && relation.is_some() {
         bail!(DUPLICATE_TABLE, "relation \"{name}\" already exists");
     }
-    let is_type =
-        matches!(relation, Some(Relation::Table(_) | Relation::View(_))) || schema.enum_in(namespace, name).is_some();
-    if kind != ObjectKind::Index && is_type {
+    if kind != ObjectKind::Index && schema.type_in(namespace, name).is_some() {
         bail!(DUPLICATE_OBJECT, "type \"{name}\" already exists");
     }
     Ok(())
@@ -121,14 +124,21 @@ pub(super) fn for_relation(cx: &mut Context, table: &Table, columns: &str, suffi
 /// Generates a name that no constraint in the namespace of a stored table has.
 pub(super) fn for_constraint(schema: &Schema, table: &Table, columns: &str, suffix: &str) -> String {
     let is_used = |name: &str| {
-        schema.objects().any(|object| {
-            matches!(object, Object::Table(it) if it.namespace == table.namespace && it.find_constraint(name).is_some())
-        })
+        let neighbours = schema.objects().filter(|it| it.header().namespace == table.namespace);
+        neighbours.flat_map(Object::constraints).chain(&table.constraints).any(|it| it.name == name)
     };
     (0..)
         .map(|attempt| candidate(&table.name, columns, suffix, attempt))
         .find(|name| !is_used(name))
         .unwrap_or_default()
+}
+
+pub(super) fn require_role(cx: &Context, name: &str) -> Result<()> {
+    let exists = match cx.session.directory() {
+        Some(directory) => directory.rules(name).is_some() && name != lc_acl::PUBLIC_ROLE,
+        None => name == cx.session.user,
+    };
+    if exists { Ok(()) } else { bail!(UNDEFINED_OBJECT, "role \"{name}\" does not exist") }
 }
 
 /// The named user, who must exist, or else the session's.
@@ -139,13 +149,8 @@ pub(super) fn give(cx: &mut Context, header: &mut Header, name: Option<&str>) ->
         (header.owner, header.owner_key) = (name.to_owned(), 0);
         return Ok(());
     }
-    let exists = match cx.session.directory() {
-        Some(directory) => directory.rules(name).is_some() && name != lc_acl::PUBLIC_ROLE,
-        None => name == cx.session.user,
-    };
-    if !exists {
-        bail!(UNDEFINED_OBJECT, "role \"{name}\" does not exist");
-    } else if !cx.session.owns_database() && !access.is_some_and(|access| access.is_member(name)) {
+    require_role(cx, name)?;
+    if !cx.session.owns_database() && !access.is_some_and(|access| access.is_member(name)) {
         bail!(INSUFFICIENT_PRIVILEGE, "must be member of role \"{name}\"");
     }
     // A dump names the owner of each object, also if that is the user who loads it.

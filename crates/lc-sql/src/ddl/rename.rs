@@ -35,7 +35,11 @@ pub(super) fn save_renamed(cx: &mut Context, object: Object) -> Result<()> {
 }
 
 fn kind(object: &Object) -> ObjectKind {
-    if matches!(object, Object::Enum(_)) { ObjectKind::Type } else { ObjectKind::Table }
+    match object {
+        Object::Enum(_) | Object::Domain(_) | Object::Extension(_) => ObjectKind::Type,
+        Object::Statistics(_) => ObjectKind::Statistics,
+        _ => ObjectKind::Table,
+    }
 }
 
 pub(super) fn rename(cx: &mut Context, oid: Oid, name: &str) -> Result<()> {
@@ -43,6 +47,7 @@ pub(super) fn rename(cx: &mut Context, oid: Oid, name: &str) -> Result<()> {
     match object {
         Object::Table(table) if table.oid != oid => return rename_index(cx, Arc::unwrap_or_clone(table), oid, name),
         Object::Namespace(it) if it.temporary => bail!(FEATURE_NOT_SUPPORTED, "cannot rename a temporary schema"),
+        Object::Extension(_) => bail!(SYNTAX_ERROR, "an extension cannot be renamed"),
         Object::Namespace(_) => namespace::claim(cx, name)?,
         _ => names::claim(cx, kind(&object), object.header().namespace, name)?,
     }
@@ -80,15 +85,20 @@ pub(super) fn rename_column(cx: &mut Context, mut object: Object, from: &str, to
     save(cx, object)
 }
 
+pub(super) fn target_namespace(cx: &mut Context, source: Oid, target: &str) -> Result<Oid> {
+    let target = namespace::for_new(cx, &Name::new(Some(target), ""), false)?;
+    if namespace::is_temporary(&cx.schema, source) || namespace::is_temporary(&cx.schema, target) {
+        bail!(FEATURE_NOT_SUPPORTED, "cannot move objects into or out of temporary schemas");
+    }
+    Ok(target)
+}
+
 pub(super) fn set_schema(cx: &mut Context, object: &Object, target: &str) -> Result<()> {
     if matches!(object, Object::Sequence(sequence) if sequence.owned_by.is_some()) {
         bail!(FEATURE_NOT_SUPPORTED, "cannot move an owned sequence into another schema");
     }
     let (oid, source) = (object.header().oid, object.header().namespace);
-    let target = namespace::for_new(cx, &Name::new(Some(target), ""), false)?;
-    if namespace::is_temporary(&cx.schema, source) || namespace::is_temporary(&cx.schema, target) {
-        bail!(FEATURE_NOT_SUPPORTED, "cannot move objects into or out of temporary schemas");
-    }
+    let target = target_namespace(cx, source, target)?;
     if source == target {
         return Ok(());
     }

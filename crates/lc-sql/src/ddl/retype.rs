@@ -8,7 +8,7 @@ use lc_sql_types::{Cast, Coercion, Result, SqlState, Type, bail, can_cast, error
 use super::{collation, column, constraint, index, locality, lookup, save, sequence, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
-use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Table};
+use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Policy, Table, View};
 use crate::table::{rebuild_index, rewrite, validate_constraint};
 
 pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterAction]) -> Result<()> {
@@ -18,7 +18,8 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
             continue;
         };
         let at = lookup::find_column(&old.name, &old.columns, name)?;
-        let (column, target) = (&old.columns[at], column::lock_type(cx, ty).map_err(without_position)?);
+        let declared = column::lock_type(cx, ty).map_err(without_position)?;
+        let (column, target) = (&old.columns[at], (declared.ty, declared.typmod));
         locality::require_other_column(old, column.id)?;
         column::require_storable(name, target.0)?;
         conversions.extend(conversion(cx, old, column, target, using.as_ref())?.map(|value| (at, value)));
@@ -26,7 +27,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
             bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of column \"{name}\" twice");
         }
         changed.push(column.id);
-        (table.columns[at].ty, table.columns[at].typmod) = target;
+        table.columns[at].declare(declared);
         table.columns[at].collation = collation::written(cx, collation.as_ref(), target.0).map_err(without_position)?;
         table.columns[at].default = convert_default(cx, &table, &table.columns[at], column.ty, ty)?;
         require_unused(cx, old, column)?;
@@ -34,6 +35,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
     if !conversions.is_empty() {
         rewrite(cx, old, &mut table, &conversions)?;
     }
+    changed.iter().try_for_each(|id| super::user_type::validate_column(cx, &table, table.column(*id)))?;
     let rewritten: Vec<_> = conversions.iter().map(|(at, _)| old.columns[*at].id).collect();
     renew_checks_and_indexes(cx, old, &mut table, &changed, &rewritten).map_err(without_position)?;
     save(cx, table)?;
@@ -75,9 +77,17 @@ fn require_unused(cx: &Context, table: &Table, column: &Column) -> Result<()> {
     if column::generation_inputs(table).any(|input| input.id == column.id) {
         bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used by a generated column");
     }
+    let is_read = |view: &View| view.sources.iter().any(|it| it.used && (it.relation, it.id) == (table.oid, column.id));
+    let mut of_triggers =
+        table.triggers.iter().flat_map(|it| it.columns.iter().chain(it.condition.iter().flat_map(|it| &it.columns)));
+    if of_triggers.any(|id| *id == column.id) {
+        bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used in a trigger definition");
+    } else if cx.schema.objects().flat_map(Object::policies).flat_map(Policy::conditions).any(|it| is_read(it)) {
+        bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used in a policy definition");
+    }
     for object in cx.schema.objects() {
         if let Object::View(view) = object
-            && view.sources.iter().any(|it| it.used && (it.relation, it.id) == (table.oid, column.id))
+            && is_read(view)
         {
             let error = error!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used by a view or rule");
             return Err(

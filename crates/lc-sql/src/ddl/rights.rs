@@ -16,6 +16,9 @@ pub(super) fn require_ownership(cx: &Context, oid: Oid) -> Result<()> {
     let (kind, name) = match (relation, object) {
         (Some(relation), _) => (noun(lookup::kind_of(relation)), relation.name()),
         (None, Object::Namespace(namespace)) => ("schema", namespace.name.as_str()),
+        (None, Object::Function(it)) => (it.noun(), it.name.as_str()),
+        (None, Object::Extension(it)) => ("extension", it.name.as_str()),
+        (None, Object::Statistics(it)) => ("statistics object", it.name.as_str()),
         (None, other) => ("type", other.header().name.as_str()),
     };
     bail!(INSUFFICIENT_PRIVILEGE, "must be owner of {kind} {name}")

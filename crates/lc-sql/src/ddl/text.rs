@@ -4,17 +4,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Alias, Expr, ExprKind, Literal, Name, Query, TableRef, TypeName};
+use lc_sql_syntax::ast::{Alias, Call, Expr, ExprKind, Literal, Name, Query, TableRef, TypeName};
 use lc_sql_syntax::visit::{Visitor, relations, walk_expr};
 use lc_sql_syntax::{parse_expr, parse_query};
 use lc_sql_txn::LockMode;
-use lc_sql_types::{EnumLabel, Environment, Error, Moment, Result, Style, Type, TypeKind, Value, Zone, bail};
+use lc_sql_types::{EnumLabel, Environment, Error, Fields, Moment, Result, Style, Type, TypeKind, Value, Zone, bail};
 
-use super::lookup::{self, enum_of};
+use super::lookup;
 use super::without_position;
-use crate::bind::{Clause, Dependencies, RowExpr, resolve_type};
+use crate::bind::{Clause, Dependencies, RowExpr, resolve_declared, resolve_type};
 use crate::context::Context;
-use crate::schema::{ColumnDefault, ConstraintKind, Expression, KeySource, Object, Oid, Schema, Table};
+use crate::schema::{Body, ColumnDefault, ConstraintKind, Expression, KeySource, Object, Oid, Schema, Table, View};
 
 /// Checks an expression over a table's row, and locks the objects that it names. Also returns it bound.
 pub(super) fn store(
@@ -28,13 +28,17 @@ pub(super) fn store(
         let bound = RowExpr::bind(cx, expr, table, clause, target)?;
         let (mut expr, mut columns) = (expr.clone(), BTreeSet::new());
         let mut unqualify = EachColumn(|path: &mut Vec<String>| {
-            path.drain(..path.len().saturating_sub(1));
-            columns.insert(table.and_then(|table| Some(table.columns[table.find_column(path.first()?)?].id)));
+            let id = table.and_then(|table| Some(table.columns[table.find_column(path.last()?)?].id));
+            // A trigger's condition keeps `old` and `new`, and may read whole rows.
+            if clause != Clause::Trigger {
+                path.drain(..path.len().saturating_sub(1));
+            }
+            columns.extend((id.is_some() || clause != Clause::Trigger).then_some(id));
         });
         unqualify.expr(&mut expr);
         let columns = columns.into_iter().collect::<Option<_>>();
         let columns = columns.ok_or_else(|| Error::unsupported("a whole-row reference in a table's definition"))?;
-        let objects = qualify(cx, &cx.schema, Some(&bound.dependencies), |names| names.expr(&mut expr))?;
+        let objects = qualify(cx, &cx.schema, Known::Bound(&bound.dependencies), |names| names.expr(&mut expr))?;
         let sql = expr.to_string();
         // Text that exceeds a limit of the parser would make the table unusable.
         parse_expr(&sql).map_err(without_position)?;
@@ -45,7 +49,7 @@ pub(super) fn store(
 /// The text of a view's query, which was bound with these dependencies.
 pub(super) fn store_query(cx: &Context, query: &Query, dependencies: &Dependencies) -> Result<Expression> {
     let mut query = query.clone();
-    let objects = qualify(cx, &cx.schema, Some(dependencies), |names| names.view(&mut query))?;
+    let objects = qualify(cx, &cx.schema, Known::Bound(dependencies), |names| names.view(&mut query))?;
     let sql = query.to_string();
     parse_query(&sql).map_err(without_position)?;
     Ok(Expression { sql, columns: Vec::new(), objects })
@@ -53,14 +57,14 @@ pub(super) fn store_query(cx: &Context, query: &Query, dependencies: &Dependenci
 
 /// Replaces the names of `cx.schema` in an object's text with those that the same objects and labels have in `new`.
 pub(super) fn follow_renames(cx: &Context, new: &Schema, object: &mut Object) -> Result<()> {
-    if let Object::View(view) = object {
-        let mut query = parse_query(&view.query.sql)?;
-        qualify(cx, new, None, |names| names.view(&mut query))?;
-        Arc::make_mut(view).query.sql = query.to_string();
+    for stored in queries_mut(object) {
+        let mut query = parse_query(&stored.sql)?;
+        qualify(cx, new, Known::Stored(&stored.objects), |names| names.view(&mut query))?;
+        stored.sql = query.to_string();
     }
     for expression in expressions_mut(object).into_iter().filter(|expression| !expression.objects.is_empty()) {
         let mut expr = parse_expr(&expression.sql)?;
-        qualify(cx, new, None, |names| names.expr(&mut expr))?;
+        qualify(cx, new, Known::Stored(&expression.objects), |names| names.expr(&mut expr))?;
         expression.sql = expr.to_string();
     }
     Ok(())
@@ -69,29 +73,66 @@ pub(super) fn follow_renames(cx: &Context, new: &Schema, object: &mut Object) ->
 pub(super) fn rename_column(object: &mut Object, from: &str, to: &str) -> Result<()> {
     for expression in expressions_mut(object) {
         let mut expr = parse_expr(&expression.sql)?;
-        let rename =
-            |path: &mut Vec<String>| path.iter_mut().filter(|name| *name == from).for_each(|name| to.clone_into(name));
+        let rename = |path: &mut Vec<String>| {
+            path.last_mut().into_iter().filter(|name| *name == from).for_each(|name| to.clone_into(name))
+        };
         EachColumn(rename).expr(&mut expr);
         expression.sql = expr.to_string();
     }
     Ok(())
 }
 
-/// All expressions of an object except a view's query.
+/// The views that an object is or contains.
+pub(super) fn views_mut(object: &mut Object) -> Vec<&mut View> {
+    match object {
+        Object::View(view) => vec![Arc::make_mut(view)],
+        other => {
+            let policies = other.policies_mut().into_iter().flatten();
+            policies.flat_map(|it| it.using.iter_mut().chain(&mut it.check)).map(Arc::make_mut).collect()
+        }
+    }
+}
+
+/// The texts of an object that are whole queries.
+pub(super) fn queries_mut(object: &mut Object) -> Vec<&mut Expression> {
+    match object {
+        Object::Function(function) => match &mut Arc::make_mut(function).body {
+            Body::Query(query) => vec![query],
+            Body::Aggregate(it) => it.finish.iter_mut().chain([&mut it.transition]).collect(),
+            Body::Sql(_) | Body::Plpgsql(_) => Vec::new(),
+        },
+        other => views_mut(other).into_iter().map(|view| &mut view.query).collect(),
+    }
+}
+
+/// The other texts of an object.
 pub(super) fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
-    let Object::Table(table) = object else { return Vec::new() };
-    let (table, mut all) = (Arc::make_mut(table), Vec::new());
-    for column in &mut table.columns {
+    let (columns, constraints, indexes, triggers): (&mut [_], &mut [_], &mut [_], &mut [_]) = match object {
+        Object::Table(table) => {
+            let table = Arc::make_mut(table);
+            (&mut table.columns, &mut table.constraints, &mut table.indexes, &mut table.triggers)
+        }
+        Object::Domain(domain) => {
+            let domain = Arc::make_mut(domain);
+            (std::slice::from_mut(&mut domain.value), &mut domain.checks, &mut [], &mut [])
+        }
+        Object::Function(it) => {
+            return Arc::make_mut(it).parameters.iter_mut().flat_map(|it| &mut it.default).collect();
+        }
+        _ => return Vec::new(),
+    };
+    let mut all = Vec::from_iter(triggers.iter_mut().flat_map(|it| &mut it.condition));
+    for column in columns {
         if let ColumnDefault::Expression(expression) | ColumnDefault::Generated(expression) = &mut column.default {
             all.push(expression);
         }
     }
-    for constraint in &mut table.constraints {
+    for constraint in constraints {
         if let ConstraintKind::Check(expression) = &mut constraint.kind {
             all.push(expression);
         }
     }
-    for index in &mut table.indexes {
+    for index in indexes {
         all.extend(&mut index.predicate);
         for key in &mut index.keys {
             if let KeySource::Expression(expression) = &mut key.source {
@@ -102,17 +143,22 @@ pub(super) fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
     all
 }
 
-/// The name of a relation or enum, with its namespace.
+pub(super) fn namespace_name(schema: &Schema, oid: Oid) -> Option<&str> {
+    if oid == crate::system::PG_CATALOG { Some("pg_catalog") } else { Some(&schema.namespace(oid)?.name) }
+}
+
+/// The name of an object or index, with its namespace.
 pub(super) fn qualified_name(schema: &Schema, oid: Oid) -> Option<Name> {
     let (namespace, name) = match schema.relation(oid) {
         Some(relation) => (relation.namespace(), relation.name()),
-        None => schema.enum_type(oid).map(|it| (it.namespace, &*it.name))?,
+        None => schema.object(oid).map(Object::header).map(|it| (it.namespace, &*it.name))?,
     };
-    Some(Name::new(Some(&schema.namespace(namespace)?.name), name))
+    Some(Name::new(Some(namespace_name(schema, namespace)?), name))
 }
 
 pub(super) fn add_cast(schema: &Schema, expr: &mut Expr, ty: Type) {
-    let name = qualified_name(schema, ty.base().oid()).unwrap_or_else(|| Name::new(Some("pg_catalog"), ty.name()));
+    let name = lookup::definition_of(schema, ty).and_then(|oid| qualified_name(schema, oid));
+    let name = name.unwrap_or_else(|| Name::new(Some("pg_catalog"), ty.name()));
     let ty = Box::new(TypeName { name, modifiers: Vec::new(), array: ty.is_array() });
     expr.kind = ExprKind::Cast { operand: Box::new(expr.clone()), ty };
 }
@@ -129,16 +175,21 @@ impl<F: FnMut(&mut Vec<String>)> Visitor for EachColumn<F> {
     }
 }
 
+/// What tells the functions that a text calls.
+#[derive(Clone, Copy)]
+enum Known<'a> {
+    /// It is new, and has just been bound.
+    Bound(&'a Dependencies),
+    /// It is stored with these objects.
+    Stored(&'a [Oid]),
+}
+
 /// Runs a [`Qualifier`], and returns the objects that the tree names.
-fn qualify(
-    cx: &Context,
-    new: &Schema,
-    bound: Option<&Dependencies>,
-    visit: impl FnOnce(&mut Qualifier),
-) -> Result<Vec<Oid>> {
+fn qualify(cx: &Context, new: &Schema, known: Known, visit: impl FnOnce(&mut Qualifier)) -> Result<Vec<Oid>> {
+    let bound = if let Known::Bound(it) = known { Some(it) } else { None };
     let literals = bound.iter().flat_map(|bound| &bound.literals).map(|(at, ty, _)| (*at, *ty));
     let literals = literals.filter(|(at, ty)| *at > 0 && has_unstable_text(*ty)).collect();
-    let mut qualifier = Qualifier { cx, new, literals, objects: BTreeSet::new(), outcome: Ok(()) };
+    let mut qualifier = Qualifier { cx, new, known, literals, objects: BTreeSet::new(), outcome: Ok(()) };
     visit(&mut qualifier);
     qualifier.outcome.map(|()| qualifier.objects.into_iter().collect())
 }
@@ -152,6 +203,7 @@ fn has_unstable_text(ty: Type) -> bool {
 struct Qualifier<'a> {
     cx: &'a Context<'a>,
     new: &'a Schema,
+    known: Known<'a>,
     /// By position, the types that the binder gave to literals.
     literals: BTreeMap<u32, Type>,
     objects: BTreeSet<Oid>,
@@ -175,6 +227,38 @@ impl Qualifier<'_> {
         } else if table.name.schema.is_none() {
             let has_table = |namespace: &&str| lookup::is_system_relation(namespace, &table.name.name);
             table.name.schema = lookup::SYSTEM_NAMESPACES.into_iter().find(has_table).map(str::to_owned);
+        }
+    }
+
+    fn call(&mut self, Call { name, .. }: &mut Call) {
+        let (old, new) = (&*self.cx.schema, self.new);
+        let of_extension = |extension: &str| {
+            lc_sql_types::functions_named(&name.name).iter().any(|it| it.extension == Some(extension))
+        };
+        let is_called = |oid: &&Oid| {
+            let fits = match old.object(**oid) {
+                Some(Object::Function(it)) => it.name == name.name,
+                Some(Object::Extension(it)) => of_extension(&it.name),
+                _ => false,
+            };
+            fits && qualified_name(old, **oid).is_some_and(|it| it.schema == name.schema)
+        };
+        let called = match self.known {
+            Known::Bound(bound) => {
+                Vec::from_iter(bound.calls.iter().filter(|it| it.0 == name.pos.0 && it.0 > 0).map(|it| it.1))
+            }
+            Known::Stored(objects) => Vec::from_iter(objects.iter().filter(is_called).copied()),
+        };
+        let new_name = |oid: &Oid| {
+            let found = qualified_name(new, *oid)?;
+            Some((found.schema, if new.function(*oid).is_some() { found.name } else { name.name.clone() }))
+        };
+        let mut names = BTreeSet::from_iter(called.iter().filter_map(new_name));
+        if names.len() > 1 {
+            self.outcome = Err(Error::unsupported("renaming one of several overloads that one definition calls"));
+        } else if let Some(found) = names.pop_first() {
+            (name.schema, name.name) = found;
+            self.objects.extend(called);
         }
     }
 
@@ -227,6 +311,7 @@ impl Visitor for Qualifier<'_> {
                     return self.type_name(ty);
                 }
             }
+            ExprKind::Call(call) => self.call(call),
             ExprKind::Column(path) => self.column_prefix(path, 1),
             ExprKind::Star(path) => self.column_prefix(path, 0),
             _ => {}
@@ -235,11 +320,12 @@ impl Visitor for Qualifier<'_> {
     }
 
     fn type_name(&mut self, name: &mut TypeName) {
-        if let Ok((ty, _)) = resolve_type(self.cx, name)
-            && let Some(qualified) = qualified_name(self.new, ty.base().oid())
+        if let Ok(ty) = resolve_declared(self.cx, name).map(|it| it.named())
+            && let Some(oid) = lookup::definition_of(&self.cx.schema, ty)
+            && let Some(qualified) = qualified_name(self.new, oid)
         {
             (name.name, name.array) = (qualified, ty.is_array());
-            self.objects.extend(enum_of(ty));
+            self.objects.insert(oid);
         }
     }
 }
@@ -270,11 +356,18 @@ impl Environment for Qualifier<'_> {
         self.new.enum_type(oid).map_or_else(|| self.cx.enum_labels(oid), |it| Ok(it.labels.clone()))
     }
 
+    fn fields(&self, ty: Type) -> Result<Fields> {
+        self.cx.fields(ty)
+    }
+
     fn object_oid(&self, ty: Type, name: &str) -> Result<u32> {
         self.cx.object_oid(ty, name)
     }
 
     fn object_name(&self, ty: Type, oid: u32) -> Result<Option<String>> {
+        if ty == Type::REGPROCEDURE {
+            return self.cx.object_name(ty, oid);
+        }
         let name = qualified_name(self.new, oid).or_else(|| Some(Name::new(None, &self.new.namespace(oid)?.name)));
         name.map_or_else(|| self.cx.object_name(ty, oid), |name| Ok(Some(name.to_string())))
     }

@@ -4,11 +4,13 @@ use std::mem;
 
 use lc_sql_syntax::ast::{IsTest, Quantifier};
 use lc_sql_types::{
-    Array, Call, Error, Result, Type, VALUE_BYTES_MAX, Value, bail, json_to_fields, jsonb_assign, jsonb_subscript,
+    Array, Call, Environment, Error, Result, Type, VALUE_BYTES_MAX, Value, bail, json_to_fields, jsonb_assign,
+    jsonb_subscript,
 };
 use smallvec::SmallVec;
 
 use super::Machine;
+use crate::domain::conform;
 use crate::plan::{Callee, Expr, Op};
 
 /// Results from this size on count against the memory limit even if no operator stores them.
@@ -48,7 +50,7 @@ impl Machine<'_, '_> {
     }
 
     #[inline]
-    pub(super) fn eval(&mut self, expr: &Expr) -> Result<Value> {
+    pub fn eval(&mut self, expr: &Expr) -> Result<Value> {
         match self.peek(expr) {
             Some(value) => Ok(value.clone()),
             None => self.compute(expr),
@@ -139,6 +141,8 @@ impl Machine<'_, '_> {
             (Op::Call(callee), args) => callee.function.call(&self.call(callee, expr.ty), args)?,
             (Op::Routine(routine), args) if routine.strict && args.iter().any(Value::is_null) => Value::Null,
             (Op::Routine(routine), args) => (routine.call)(self.cx, args)?,
+            (Op::Stored(call), args) => crate::code::call(self.cx, call, args)?,
+            (Op::Conform { declared, explicit }, [value]) => conform(self.cx, mem::take(value), *declared, *explicit)?,
             (Op::Cast { cast, .. }, [value]) => cast.apply(mem::take(value), self.cx)?,
             (Op::Typmod { explicit }, [value]) => mem::take(value).apply_typmod(expr.ty, expr.typmod, *explicit)?,
             (Op::Not, [Value::Bool(value)]) => Value::Bool(!*value),
@@ -175,6 +179,19 @@ impl Machine<'_, '_> {
             }
             (Op::Array, items) => Ok(Value::array(items.to_vec())),
             (Op::Row(fields), values) => Value::record(fields.clone(), values.to_vec()),
+            (Op::Stack, [Value::Array(parts)]) => Array::stack(&parts.items),
+            (Op::SetField(index), [record, new]) => {
+                let fields = self.cx.fields(expr.ty)?;
+                let mut values =
+                    record.as_record().map_or_else(|_| vec![Value::Null; fields.len()], |it| it.values.clone());
+                values[*index] = new.clone();
+                Value::record(fields, values)
+            }
+            (Op::JsonRecord(_), [Value::Null, base]) => Ok(base.clone()),
+            (Op::JsonRecord(fields), [json, base @ ..]) if !json.is_null() => {
+                let base = base.first().and_then(|it| it.as_record().ok()).map_or(&[][..], |it| &it.values);
+                Value::record(fields.clone(), json_to_fields(json, fields, base, self.cx)?)
+            }
             (Op::Field(index), [Value::Record(record)]) => match record.fields.get(*index) {
                 Some((_, ty)) if *ty == expr.ty => Ok(record.values[*index].clone()),
                 _ => bail!(DATATYPE_MISMATCH, "a record does not have the expected fields"),
@@ -183,9 +200,9 @@ impl Machine<'_, '_> {
                 bail!(NULL_VALUE_NOT_ALLOWED, "subscript in assignment must not be null")
             }
             (Op::SetElement, [json, path @ .., new]) if expr.ty == Type::JSONB => jsonb_assign(json, path, new),
-            (Op::SetElement, [Value::Array(array), Value::Int(index), new]) => array.with(*index, new.clone()),
-            (Op::SetElement, [Value::Null, Value::Int(index), new]) => {
-                Array { items: vec![], lower: 1 }.with(*index, new.clone())
+            (Op::SetElement, [array, path @ .., new]) => {
+                let mut array = array.clone();
+                Array::assign(&mut array, path, new.clone()).map(|()| array)
             }
             (Op::Variadic(callee), [fixed @ .., Value::Array(rest)]) => {
                 let (mut spread, args) = (callee.clone(), [fixed, &rest.items].concat());
@@ -197,12 +214,9 @@ impl Machine<'_, '_> {
                 callee.function.call(&self.call(callee, expr.ty), fixed)
             }
             (_, args) if args.iter().any(Value::is_null) => Ok(Value::Null),
-            (Op::Element, [Value::Array(array), Value::Int(index)]) => Ok(array.get(*index)),
+            (Op::Element, [Value::Array(array), subscripts @ ..]) => Ok(array.get(subscripts)),
             (Op::Element, [json, path @ ..]) => jsonb_subscript(json, path),
-            (Op::Slice, [Value::Array(array), Value::Int(low), Value::Int(high)]) => {
-                Ok(array.slice(Some(*low), Some(*high)))
-            }
-            (Op::JsonRecord(fields), [json]) => Value::record(fields.clone(), json_to_fields(json, fields, self.cx)?),
+            (Op::Slice, [Value::Array(array), bounds @ ..]) => array.slice(bounds),
             (Op::SortedRows, [Value::Array(array)]) => {
                 let mut rows = sorted_set(array);
                 rows.sort_by_key(has_null);

@@ -1,14 +1,16 @@
 //! Locks and changes rows.
 
-use lc_sql_syntax::ast::LockWait;
+use std::ops::Range;
+
+use lc_sql_syntax::ast::{Event, LockWait};
 use lc_sql_txn::{Format, LockMode, Partition};
-use lc_sql_types::{Result, Value};
+use lc_sql_types::{Result, Value, bail};
 
 use super::{Inputs, Machine};
-use crate::plan::node::{self, Change, Conflict, Modify, Usage};
+use crate::plan::node::{self, Change, CheckMoment, Conflict, Modify, Usage};
 use crate::plan::{Expr, Slot};
 use crate::schema::Table;
-use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun, update_mode};
+use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun, require_unchanged, update_mode};
 
 /// Locks the table in a row's partition, and returns the row's id.
 fn enter_row(table: &Table, row_id: Slot, mode: LockMode, m: &mut Machine) -> Result<RowId> {
@@ -47,59 +49,160 @@ pub(super) struct State {
     /// The position among the execution's writers.
     writer: usize,
     new: Vec<Value>,
+    /// A row has changed since the snapshot. The remaining ones are still locked, so that none causes another rerun.
+    is_stale: bool,
+    /// The changes that stored code had made to the table when the statement began.
+    nested_changes: u64,
+}
+
+impl Change {
+    fn event(self) -> Option<Event> {
+        match self {
+            Change::Insert => Some(Event::Insert),
+            Change::Update => Some(Event::Update),
+            Change::Delete => Some(Event::Delete),
+            Change::Merge => None,
+        }
+    }
+}
+
+impl Modify {
+    fn row(&self) -> Range<Slot> {
+        self.first..self.first + self.table.columns.len()
+    }
+
+    fn is_of_view(&self) -> bool {
+        self.table.partitions.is_empty()
+    }
+
+    #[inline]
+    fn check(&self, change: Change, moment: CheckMoment, m: &mut Machine) -> Result<()> {
+        for check in self.checks.iter().filter(|check| (check.change, check.moment) == (change, moment)) {
+            if !m.holds(&check.condition)? {
+                return Err(check.violation.clone());
+            }
+        }
+        Ok(())
+    }
 }
 
 impl State {
+    fn start(&mut self, modify: &Modify, m: &mut Machine) -> Result<()> {
+        let mut writer = Writer::new(m.cx, &modify.table)?;
+        writer.erases = modify.erases;
+        if modify.table.triggers.is_empty() {
+            writer.random = modify.random.clone();
+        }
+        if modify.erases {
+            m.cx.txn.require_format(Format::Level15, "ERASE")?;
+        }
+        let upsert = modify.conflict.iter().filter(|it| !it.values.is_empty()).map(|it| (Change::Update, &it.values));
+        let only_inserts = modify.change == Change::Insert && upsert.clone().next().is_none();
+        if only_inserts && m.cx.session.code.plans.is_empty() && m.subplans.iter().all(|it| it.usage != Usage::Write) {
+            writer.allow_bulk();
+        }
+        let merged = modify.clauses.iter().filter_map(|clause| Some((clause.change?, &clause.values)));
+        let all = [(modify.change, &modify.values)].into_iter().chain(upsert).chain(merged);
+        for event in [Event::Insert, Event::Update, Event::Delete] {
+            let mut own = all.clone().filter(|(change, _)| change.event() == Some(event)).peekable();
+            if own.peek().is_some() {
+                writer.begin(m.cx, event, own.flat_map(|(_, values)| values.iter().map(|(position, _)| *position)))?;
+            }
+        }
+        (self.writer, self.nested_changes) = (m.vars.writers.len(), m.cx.session.code.changes_of(modify.table.oid));
+        m.vars.writers.push(writer);
+        Ok(())
+    }
+
     pub fn next(&mut self, modify: &Modify, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         if inputs.starting {
-            let mut writer = Writer::new(m.cx, &modify.table)?;
-            (writer.random, writer.erases) = (modify.random.clone(), modify.erases);
-            if modify.erases {
-                m.cx.txn.require_format(Format::Level15, "ERASE")?;
-            }
-            let only_inserts = modify.change == Change::Insert
-                && modify.conflict.as_ref().is_none_or(|conflict| conflict.values.is_empty());
-            if only_inserts && m.subplans.iter().all(|subplan| subplan.usage != Usage::Write) {
-                writer.allow_bulk();
-            }
-            self.writer = m.vars.writers.len();
-            m.vars.writers.push(writer);
+            self.start(modify, m)?;
         }
-        let row = modify.first..modify.first + modify.table.columns.len();
-        let mut is_stale = false;
         while inputs.next(0, m)? {
-            if modify.change == Change::Insert {
-                if self.insert(modify, m)? {
-                    return Ok(true);
-                }
-                continue;
+            let is_changed = match modify.change {
+                Change::Insert => self.insert(modify, &modify.values, m)?,
+                Change::Merge => self.merge(modify, m)?,
+                change => self.change_found(modify, change, &modify.values, m)?,
+            };
+            if is_changed {
+                return Ok(true);
             }
-            let id = enter_row(&modify.table, row.end, LockMode::RowExclusive, m)?;
-            let mode = match modify.change {
-                Change::Update if is_stale => LockMode::FOR_NO_KEY_UPDATE,
-                Change::Update => {
-                    self.compute(modify, &modify.values, m)?;
-                    update_mode(&modify.table, &m.vars.slots[row.clone()], &self.new)
-                }
+        }
+        if self.is_stale { Err(request_rerun(m.cx)) } else { Ok(false) }
+    }
+
+    fn merge(&mut self, modify: &Modify, m: &mut Machine) -> Result<bool> {
+        let is_matched = !m.vars.slots[modify.row().end].is_null();
+        for clause in modify.clauses.iter().filter(|clause| clause.is_matched == is_matched) {
+            if m.holds(&clause.condition)? {
+                return match clause.change {
+                    None => Ok(false),
+                    Some(Change::Insert) => Ok(!self.is_stale && self.insert(modify, &clause.values, m)?),
+                    Some(change) => {
+                        modify.check(change, CheckMoment::Found, m)?;
+                        self.change_found(modify, change, &clause.values, m)
+                    }
+                };
+            }
+        }
+        Ok(false)
+    }
+
+    /// Updates or deletes the row that is in the table's slots.
+    fn change_found(
+        &mut self,
+        modify: &Modify,
+        change: Change,
+        values: &[(usize, Expr)],
+        m: &mut Machine,
+    ) -> Result<bool> {
+        let mut id = 0;
+        if change == Change::Update && !self.is_stale {
+            self.compute(modify, values, m)?;
+        }
+        if !modify.is_of_view() {
+            id = enter_row(&modify.table, modify.row().end, LockMode::RowExclusive, m)?;
+            let mode = match change {
+                Change::Update if self.is_stale => LockMode::FOR_NO_KEY_UPDATE,
+                Change::Update => update_mode(&modify.table, &m.vars.slots[modify.row()], &self.new),
                 _ => LockMode::FOR_UPDATE,
             };
             match lock_row(m.cx, m.snapshot, &modify.table, id, mode, LockWait::Block)? {
-                // The remaining rows are still locked, so that none of them can cause another rerun.
-                RowLock::Changed => is_stale = true,
-                RowLock::Locked if !is_stale && modify.change == Change::Update => return self.update(modify, id, m),
-                RowLock::Locked if !is_stale => {
-                    return m.vars.writers[self.writer].delete(m.cx, id, &m.vars.slots[row]).map(|()| true);
+                RowLock::Changed => self.is_stale = true,
+                RowLock::Written if modify.change == Change::Merge => {
+                    bail!(CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
                 }
-                _ => {}
+                RowLock::Written | RowLock::Skipped => return self.require_unchanged(modify, id, m).map(|()| false),
+                RowLock::Locked => {}
             }
         }
-        if is_stale { Err(request_rerun(m.cx)) } else { Ok(false) }
+        if self.is_stale || change == Change::Update {
+            return Ok(!self.is_stale && self.update(modify, id, m)?);
+        } else if !m.vars.writers[self.writer].before_row(m.cx, Some(&m.vars.slots[modify.row()]), None)? {
+            return Ok(false);
+        } else if !modify.is_of_view() {
+            self.require_unchanged(modify, id, m)?;
+            m.vars.writers[self.writer].delete(m.cx, id, &m.vars.slots[modify.row()])?;
+        }
+        Ok(true)
     }
 
-    /// False if a conflict has left the table as it was.
-    fn insert(&mut self, modify: &Modify, m: &mut Machine) -> Result<bool> {
-        m.eval_into(modify.values.iter().map(|(_, value)| value), &mut self.new)?;
-        let (writer, width) = (&mut m.vars.writers[self.writer], self.new.len());
+    /// A join can find a row twice, and that is no error.
+    fn require_unchanged(&self, modify: &Modify, id: RowId, m: &Machine) -> Result<()> {
+        if m.cx.session.code.changes_of(modify.table.oid) == self.nested_changes {
+            return Ok(());
+        }
+        require_unchanged(m.cx, m.snapshot, &modify.table, id)
+    }
+
+    /// False if a trigger or a conflict has left the table as it was.
+    fn insert(&mut self, modify: &Modify, values: &[(usize, Expr)], m: &mut Machine) -> Result<bool> {
+        m.eval_into(values.iter().map(|(_, value)| value), &mut self.new)?;
+        if !m.vars.writers[self.writer].before_row(m.cx, None, Some(&mut self.new))? {
+            return Ok(false);
+        }
+        self.check_proposed(modify, Change::Insert, m)?;
+        let (writer, row) = (&mut m.vars.writers[self.writer], modify.row());
         if let Some(Conflict { arbiters, excluded, values, filter }) = &modify.conflict
             && let Some((id, mut existing)) =
                 writer.find_conflict(m.cx, &mut self.new, arbiters, m.snapshot, !values.is_empty())?
@@ -107,29 +210,52 @@ impl State {
             if values.is_empty() {
                 return Ok(false);
             }
-            m.vars.slots[modify.first..][..width].swap_with_slice(&mut existing);
-            m.vars.slots[*excluded..][..width].swap_with_slice(&mut self.new);
+            m.vars.slots[row.clone()].swap_with_slice(&mut existing);
+            m.vars.slots[*excluded..][..row.len()].swap_with_slice(&mut self.new);
+            (m.vars.slots[row.end], m.vars.slots[modify.updated]) = (Value::Int(id as i64), Value::Int(1));
+            // The filter must not see a row that a policy hides.
+            modify.check(Change::Update, CheckMoment::Found, m)?;
             return Ok(m.holds(filter)? && self.compute(modify, values, m).and_then(|()| self.update(modify, id, m))?);
         }
-        writer.insert(m.cx, &mut self.new)?;
-        m.vars.slots[modify.first..][..width].swap_with_slice(&mut self.new);
-        Ok(true)
+        if !modify.is_of_view() {
+            m.vars.slots[row.end] = Value::Int(writer.insert(m.cx, &mut self.new)? as i64);
+        }
+        m.vars.slots[modify.updated] = Value::Int(0);
+        m.vars.slots[row].swap_with_slice(&mut self.new);
+        modify.check(Change::Insert, CheckMoment::Stored, m).map(|()| true)
+    }
+
+    #[inline]
+    fn check_proposed(&mut self, modify: &Modify, change: Change, m: &mut Machine) -> Result<()> {
+        if !modify.checks.is_empty() {
+            m.vars.writers[self.writer].generate(m.cx, &mut self.new)?;
+            m.vars.slots[modify.row()].swap_with_slice(&mut self.new);
+            modify.check(change, CheckMoment::Proposed, m)?;
+            m.vars.slots[modify.row()].swap_with_slice(&mut self.new);
+        }
+        Ok(())
     }
 
     /// Computes the new values of the row that is in the table's slots.
     fn compute(&mut self, modify: &Modify, values: &[(usize, Expr)], m: &mut Machine) -> Result<()> {
-        m.vars.slots[modify.first..][..modify.table.columns.len()].clone_into(&mut self.new);
+        m.vars.slots[modify.row()].clone_into(&mut self.new);
         for (position, value) in values {
             self.new[*position] = m.eval(value)?;
         }
         Ok(())
     }
 
-    /// Stores those values.
+    /// Stores those values, unless a trigger skips the row.
     fn update(&mut self, modify: &Modify, id: RowId, m: &mut Machine) -> Result<bool> {
-        let row = modify.first..modify.first + modify.table.columns.len();
-        m.vars.writers[self.writer].update(m.cx, id, &m.vars.slots[row.clone()], &mut self.new)?;
-        m.vars.slots[row].swap_with_slice(&mut self.new);
-        Ok(true)
+        if !m.vars.writers[self.writer].before_row(m.cx, Some(&m.vars.slots[modify.row()]), Some(&mut self.new))? {
+            return Ok(false);
+        }
+        self.check_proposed(modify, Change::Update, m)?;
+        if !modify.is_of_view() {
+            self.require_unchanged(modify, id, m)?;
+            m.vars.writers[self.writer].update(m.cx, id, &m.vars.slots[modify.row()], &mut self.new)?;
+        }
+        m.vars.slots[modify.row()].swap_with_slice(&mut self.new);
+        modify.check(Change::Update, CheckMoment::Stored, m).map(|()| true)
     }
 }

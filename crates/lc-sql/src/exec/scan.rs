@@ -2,8 +2,8 @@
 
 use std::ops::Bound;
 
-use lc_sql_txn::{Direction, Partitions};
-use lc_sql_types::{Body, Result, Value};
+use lc_sql_txn::{Direction, Partition, Partitions};
+use lc_sql_types::{Body, Error, Result, Value};
 use smallvec::SmallVec;
 
 use super::eval::sorted_set;
@@ -168,11 +168,16 @@ impl TableState {
         loop {
             while let Some(id) = reader.next(m.cx.txn, &mut m.vars.slots[scan.first..scan.row_id()])? {
                 m.vars.slots[scan.row_id()] = Value::Int(id as i64);
+                m.cx.session.code.read |= Partition::of_row(id);
                 if self.lookups.unfound.take().is_some() && m.vars.checks_moves {
                     let others = readable(m.cx, self.lookups.unread)?;
                     if !others.is_empty() && m.cx.txn.may_have_moved(row_storage(&scan.table, id), &id.to_be_bytes())? {
                         return widen(scan, others, m);
                     }
+                }
+                if !m.holds(&scan.policy)? {
+                    m.tick()?;
+                    continue;
                 }
                 let Some(seen) = &mut self.seen else { return Ok(true) };
                 seen.key.clear();
@@ -224,12 +229,29 @@ impl SystemState {
 #[derive(Default)]
 pub(super) struct FunctionState {
     /// The remaining rows of each call for the current input row.
-    results: Vec<std::iter::Fuse<lc_sql_types::Rows>>,
+    results: Vec<std::iter::Fuse<CallRows>>,
     ordinal: i64,
 }
 
+type CallRows = Box<dyn Iterator<Item = Result<Vec<Value>>>>;
+
 /// The columns of a function become a record if there is only one slot for them.
-fn start_call(call: &Expr, slots: usize, m: &mut Machine) -> Result<lc_sql_types::Rows> {
+fn start_call(call: &Expr, slots: usize, m: &mut Machine) -> Result<CallRows> {
+    match &call.op {
+        Op::Stored(stored) if call.returns_set() => {
+            let mut args = Vec::new();
+            m.eval_into(&call.args, &mut args)?;
+            let mut result = crate::code::call_for_rows(m.cx, stored, &args)?;
+            return Ok(Box::new((0..result.rows.len()).map(move |at| result.rows.get(at).map(<[_]>::to_vec))));
+        }
+        &Op::Transition(is_new) => {
+            let statement =
+                m.cx.session.code.statement.clone().ok_or_else(|| Error::internal("no trigger is running"))?;
+            let (side, count) = (usize::from(is_new), statement.rows[usize::from(is_new)].borrow().rows.len());
+            return Ok(Box::new((0..count).map(move |at| statement.rows[side].borrow().rows.with(at, <[_]>::to_vec))));
+        }
+        _ => {}
+    }
     if let Op::Call(callee) = &call.op
         && let Body::Set(body) = callee.function.body
     {

@@ -138,6 +138,7 @@ impl Machine<'_, '_> {
 
     /// Runs the checks and cascades of all changes.
     pub fn check_writes(&mut self) -> Result<()> {
-        mem::take(&mut self.vars.writers).iter_mut().try_for_each(|writer| writer.finish(self.cx))
+        mem::take(&mut self.vars.writers).iter_mut().try_for_each(|writer| writer.finish(self.cx))?;
+        crate::table::fire_after_statement(self.cx)
     }
 }

@@ -91,9 +91,7 @@ impl Search<'_> {
             self.find(|condition| match (&condition.op, &condition.args[..]) {
                 _ if condition == key && !key.is_volatile() => Some(Probe::One(Expr::constant(true, Type::BOOL))),
                 (Op::Not, [operand]) if operand == key => Some(Probe::One(Expr::constant(false, Type::BOOL))),
-                (Op::Is { test: IsTest::Null, negated: false }, [operand])
-                    if operand == key && key.ty != Type::RECORD =>
-                {
+                (Op::Is { test: IsTest::Null, negated: false }, [operand]) if operand == key && !key.ty.is_row() => {
                     Some(Probe::Null)
                 }
                 _ => None,

@@ -75,6 +75,7 @@ pub(super) fn evaluation_cost(expr: &Expr) -> usize {
         Op::Once(_) => return 0,
         Op::Subquery { .. } if !expr.args.is_empty() => 1000,
         Op::Cast { cast, .. } if cast.from.is_string() != cast.to.is_string() => 2,
+        Op::Stored(_) => 100,
         Op::Cast { .. } | Op::Call(_) | Op::Routine(_) | Op::Compare(_) | Op::Quantified(..) | Op::Member => 1,
         _ => 0,
     };

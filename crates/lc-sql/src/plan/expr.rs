@@ -7,14 +7,15 @@ use lc_sql_syntax::ast::{IsTest, Quantifier};
 use lc_sql_types::{Body, Cast, Collation, Comparison, Function, Type, Value, Volatility};
 
 use super::Derivation;
+use crate::code::StoredCall;
 use crate::routine::Routine;
+use crate::schema::Declared;
 
 /// The number of a variable. Each column of each scan, and each computed value, has its own within a statement.
 pub(crate) type Slot = usize;
 pub(crate) type Slots = BTreeSet<Slot>;
 
-/// The names and types of a record's values.
-pub(crate) type Fields = Arc<[(String, Type)]>;
+pub(crate) use lc_sql_types::Fields;
 
 #[derive(Clone, Debug)]
 pub(crate) struct Expr {
@@ -40,6 +41,14 @@ pub(crate) enum Op {
     /// A function or an operator.
     Call(Callee),
     Routine(&'static Routine),
+    Stored(Arc<StoredCall>),
+    /// The old rows, or with true the new ones, of the statement whose trigger is running.
+    Transition(bool),
+    /// Checks the constraints of a domain or composite type.
+    Conform {
+        declared: Declared,
+        explicit: bool,
+    },
     /// An operator that follows the order of `Value`.
     Compare(Comparison),
     /// A value that compares as the argument does in a linguistic collation. It is only ever compared.
@@ -73,15 +82,19 @@ pub(crate) enum Op {
     Greatest(Collation),
     Least(Collation),
     Array,
+    /// Makes the arrays in an array its first dimension.
+    Stack,
     Row(Fields),
     Field(usize),
+    /// A record, and the new value of this field.
+    SetField(usize),
     /// An array or `jsonb`, then its subscripts.
     Element,
-    /// An array and two bounds.
+    /// An array, and two bounds for each dimension.
     Slice,
     /// An array or `jsonb`, its subscripts, then the new element.
     SetElement,
-    /// Turns a JSON object into a record.
+    /// Turns a JSON object into a record. A second argument has the fields that the object lacks.
     JsonRecord(Fields),
     /// Calls a function with the elements of the last argument in its place.
     Variadic(Callee),
@@ -302,7 +315,15 @@ impl Expr {
 
     /// True for the call of a set-returning function.
     pub fn returns_set(&self) -> bool {
-        matches!(&self.op, Op::Call(callee) if matches!(callee.function.body, Body::Set(_)))
+        match &self.op {
+            Op::Call(callee) => matches!(callee.function.body, Body::Set(_)),
+            Op::Stored(call) => call.function.returns_set,
+            op => matches!(op, Op::Transition(_)),
+        }
+    }
+
+    pub fn calls_stored_code(&self) -> bool {
+        self.find(&|part| matches!(part.op, Op::Stored(_))).is_some()
     }
 
     pub fn is_random_uuid(&self) -> bool {
@@ -335,9 +356,10 @@ impl Op {
             | Op::NullIf(callee)
             | Op::Quantified(callee, _) => callee.function.volatility,
             Op::Routine(routine) => routine.volatility,
+            Op::Stored(call) => call.function.volatility,
             Op::Cast { cast, .. } => cast.volatility(),
             Op::Subquery { volatile: true, .. } => Volatility::Volatile,
-            Op::Subquery { .. } | Op::JsonRecord(_) => Volatility::Stable,
+            Op::Subquery { .. } | Op::JsonRecord(_) | Op::Transition(_) => Volatility::Stable,
             _ => Volatility::Immutable,
         }
     }

@@ -91,7 +91,10 @@ fn prune_node(node: &mut Node, needed: &mut Slots) {
     node.filter.iter().for_each(|condition| condition.add_slots(needed));
     let among = |needed: &Slots, input: &Node| -> Vec<Slot> { input.defined().intersection(needed).copied().collect() };
     match &mut node.step {
-        Step::Scan(scan) => scan.needed = (scan.first..scan.row_id()).map(|slot| needed.contains(&slot)).collect(),
+        Step::Scan(scan) => {
+            scan.policy.iter().for_each(|condition| condition.add_slots(needed));
+            scan.needed = (scan.first..scan.row_id()).map(|slot| needed.contains(&slot)).collect();
+        }
         Step::Map(values) => values.retain(|(slot, value)| needed.contains(slot) || value.is_volatile()),
         Step::Join(join) => {
             join.nullable =

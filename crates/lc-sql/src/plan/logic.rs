@@ -30,8 +30,12 @@ pub(crate) fn simplify(cx: &mut Context, expr: &mut Expr) -> Result<()> {
     normalize(expr);
     let is_leaf = expr.args.is_empty() && !matches!(expr.op, Op::And | Op::Or | Op::Array);
     // The rows of `RowMember` mix types, so `EXPLAIN` could not print them as constants.
-    // An index scan needs the value inside a sort key.
-    if is_leaf || expr.ty == Type::ANYARRAY || matches!(expr.op, Op::SortKey(_)) || expr.returns_set() {
+    // An index scan needs the value inside a sort key. Stored code runs only when a statement does.
+    if is_leaf
+        || expr.ty == Type::ANYARRAY
+        || matches!(expr.op, Op::SortKey(_) | Op::Stored(_) | Op::Conform { .. })
+        || expr.returns_set()
+    {
         return Ok(());
     }
     if is_strict(expr) && expr.args.iter().any(|arg| arg.as_constant().is_some_and(Value::is_null)) {
@@ -101,7 +105,9 @@ pub(super) fn implies(known: &[Expr], claim: &Expr) -> bool {
         || match claim.op {
             Op::And => claim.args.iter().all(|term| implies(known, term)),
             Op::Or => claim.args.iter().any(|term| implies(known, term)),
-            Op::Is { test: IsTest::Null, negated: true } if !claim.args[0].ty.is_pseudo() => {
+            Op::Is { test: IsTest::Null, negated: true }
+                if !claim.args[0].ty.is_pseudo() && !claim.args[0].ty.is_row() =>
+            {
                 known.iter().any(|fact| rejects_null(fact, &|part| *part == claim.args[0]))
             }
             _ => known.iter().flat_map(Expr::comparisons).any(|(subject, comparison, limit)| {

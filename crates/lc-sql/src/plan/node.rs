@@ -88,6 +88,8 @@ pub(crate) struct Scan {
     pub is_lookup: bool,
     /// Conditions that read no column but the region. A partition whose region fails one is not read.
     pub regions: Vec<Expr>,
+    /// Row-level security. No other expression sees a row that fails these conditions.
+    pub policy: Vec<Expr>,
 }
 
 #[derive(Clone)]
@@ -275,7 +277,8 @@ pub(crate) struct RowLock {
     pub wait: LockWait,
 }
 
-/// Changes a row for each input row, and leaves its new values in the table's slots.
+/// Changes a row for each input row, and leaves its new values in the table's slots. A table without partitions
+/// stands for a view, whose triggers make the changes.
 #[derive(Clone)]
 pub(crate) struct Modify {
     pub table: Arc<Table>,
@@ -286,6 +289,38 @@ pub(crate) struct Modify {
     pub conflict: Option<Conflict>,
     pub random: Random,
     pub erases: bool,
+    /// The `WHEN` clauses of a `MERGE`.
+    pub clauses: Vec<MergeClause>,
+    pub checks: Vec<RowCheck>,
+    /// `xmax`, which tells whether an upsert has updated its row.
+    pub updated: Slot,
+}
+
+#[derive(Clone)]
+pub(crate) struct MergeClause {
+    pub is_matched: bool,
+    pub condition: Vec<Expr>,
+    /// `None` is `DO NOTHING`.
+    pub change: Option<Change>,
+    pub values: Vec<(usize, Expr)>,
+}
+
+/// A condition on the row in the table's slots, from a policy or a view's `CHECK OPTION`.
+#[derive(Clone)]
+pub(crate) struct RowCheck {
+    pub change: Change,
+    pub moment: CheckMoment,
+    pub condition: Vec<Expr>,
+    pub violation: lc_sql_types::Error,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum CheckMoment {
+    /// An upsert or a merge has found the old row.
+    Found,
+    /// Triggers have had their say on the new row.
+    Proposed,
+    Stored,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -293,6 +328,7 @@ pub(crate) enum Change {
     Insert,
     Update,
     Delete,
+    Merge,
 }
 
 #[derive(Clone)]

@@ -70,7 +70,7 @@ impl Step {
                 all.extend(rows.iter_mut().flatten())
             }
             Step::Scan(scan) => {
-                all.extend(&mut scan.regions);
+                all.extend(scan.regions.iter_mut().chain(&mut scan.policy));
                 for path in &mut scan.paths {
                     all.extend(path.equal.iter_mut().filter_map(Probe::expr));
                     all.extend(path.pattern.as_mut().map(|(_, pattern)| pattern));
@@ -101,6 +101,10 @@ impl Step {
             Step::Limit(limit) => all.extend(limit.ties.iter_mut().chain(&mut limit.count).chain(&mut limit.offset)),
             Step::Modify(modify) => {
                 all.extend(assigned(&mut modify.values));
+                all.extend(modify.checks.iter_mut().flat_map(|check| &mut check.condition));
+                for clause in &mut modify.clauses {
+                    all.extend(assigned(&mut clause.values).chain(&mut clause.condition));
+                }
                 if let Some(conflict) = &mut modify.conflict {
                     all.extend(assigned(&mut conflict.values).chain(&mut conflict.filter));
                 }
@@ -128,6 +132,7 @@ impl Step {
                 all.extend(combine.slots.iter().chain(combine.recursion.iter().map(|(_, round)| round)))
             }
             Step::Modify(modify) => {
+                all.insert(modify.updated);
                 for first in modify.conflict.iter().map(|conflict| conflict.excluded).chain([modify.first]) {
                     all.extend(first..=first + modify.table.columns.len());
                 }

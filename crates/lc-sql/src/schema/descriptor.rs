@@ -8,7 +8,7 @@ use std::sync::Arc;
 use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Collation, EnumLabel, RuleSet, Type, Value};
 
-use super::{Locality, Regions};
+use super::{Composite, Declared, Domain, Extension, Function, Locality, Regions, RowSecurity, Statistics, Trigger};
 
 /// Identifies an object within its database. Never reused.
 pub(crate) type Oid = u32;
@@ -25,6 +25,11 @@ pub(crate) enum Object {
     Sequence(Arc<Sequence>),
     Enum(Arc<Enum>),
     Regions(Arc<Regions>),
+    Composite(Arc<Composite>),
+    Domain(Arc<Domain>),
+    Function(Arc<Function>),
+    Extension(Arc<Extension>),
+    Statistics(Arc<Statistics>),
 }
 
 /// The fields that all objects have. Each descriptor dereferences to its header.
@@ -76,6 +81,11 @@ pub(crate) struct Table {
     pub partitions: Partitions,
     /// The last rewrites of restricted rows, oldest first. A backup from before one has the rows in an earlier map.
     pub rewrites: Vec<std::sync::Arc<Rewrite>>,
+    /// In the order of their names, in which they fire.
+    pub triggers: Vec<Trigger>,
+    /// After `DISABLE TRIGGER ALL`, its changes check no foreign keys and do not cascade.
+    pub skips_foreign_keys: bool,
+    pub security: RowSecurity,
 }
 
 /// How a table's rows were copied to a new map.
@@ -103,6 +113,8 @@ pub(crate) struct Column {
     pub hidden: bool,
     pub comment: Option<String>,
     pub collation: Collation,
+    /// The declared type, if that is a domain or an array of one. `ty` is then the type of its values.
+    pub domain: Option<Type>,
 }
 
 /// The source of a value that a statement leaves out.
@@ -125,7 +137,7 @@ pub(crate) struct Expression {
     pub sql: String,
     /// Columns of the table that the expression belongs to.
     pub columns: Vec<ColumnId>,
-    /// Relations and enums.
+    /// Relations, types, functions and extensions.
     pub objects: Vec<Oid>,
 }
 
@@ -227,7 +239,7 @@ pub(crate) enum Action {
     SetDefault,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct View {
     pub header: Header,
     /// Replaces the names of the query's output.
@@ -235,10 +247,13 @@ pub(crate) struct View {
     /// Names relations by their current, qualified names, but columns as in `sources`.
     pub query: Expression,
     pub sources: Vec<SourceColumn>,
+    /// `check_option`, `security_barrier` and `security_invoker`, each with its value after `=`.
+    pub options: Vec<String>,
+    pub triggers: Vec<Trigger>,
 }
 
 /// A column of a table or view, as it was when a view that reads that relation was created.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq)]
 pub(crate) struct SourceColumn {
     pub relation: Oid,
     pub id: ColumnId,
@@ -304,14 +319,24 @@ macro_rules! objects {
         }
     };
 }
-objects!(Namespace, Table, View, Sequence, Enum, Regions);
+objects!(Namespace, Table, View, Sequence, Enum, Regions, Composite, Domain, Function, Extension, Statistics);
 
 impl Object {
-    /// The columns of a table or view.
+    /// The columns of a table, view or composite type, or the `VALUE` of a domain.
     pub fn columns(&self) -> &[Column] {
         match self {
             Self::Table(table) => &table.columns,
             Self::View(view) => &view.columns,
+            Self::Composite(it) => &it.columns,
+            Self::Domain(it) => std::slice::from_ref(&it.value),
+            _ => &[],
+        }
+    }
+
+    pub fn constraints(&self) -> &[Constraint] {
+        match self {
+            Self::Table(table) => &table.constraints,
+            Self::Domain(domain) => &domain.checks,
             _ => &[],
         }
     }
@@ -320,12 +345,33 @@ impl Object {
         match self {
             Self::Table(table) => &mut Arc::make_mut(table).columns,
             Self::View(view) => &mut Arc::make_mut(view).columns,
+            Self::Composite(it) => &mut Arc::make_mut(it).columns,
+            Self::Domain(it) => std::slice::from_mut(&mut Arc::make_mut(it).value),
             _ => &mut [],
         }
     }
 }
 
 impl Table {
+    /// A table without storage, over whose rows expressions can be bound and triggers can fire.
+    pub fn of_columns(header: &Header, columns: &[Column]) -> Table {
+        Table {
+            header: header.clone(),
+            storage: StorageId(0),
+            columns: columns.to_vec(),
+            last_column: columns.last().map_or(0, |column| column.id),
+            indexes: Vec::new(),
+            constraints: Vec::new(),
+            options: Vec::new(),
+            locality: Locality::Primary,
+            partitions: Partitions::NONE,
+            rewrites: Vec::new(),
+            triggers: Vec::new(),
+            skips_foreign_keys: false,
+            security: RowSecurity::default(),
+        }
+    }
+
     /// The position in a row of the column with this name.
     pub fn find_column(&self, name: &str) -> Option<usize> {
         self.columns.iter().position(|column| column.name == name)
@@ -387,7 +433,16 @@ impl Column {
             hidden: false,
             comment: None,
             collation: Collation::DEFAULT,
+            domain: None,
         }
+    }
+
+    pub fn declared(&self) -> Declared {
+        Declared { ty: self.ty, typmod: self.typmod, domain: self.domain }
+    }
+
+    pub fn declare(&mut self, Declared { ty, typmod, domain }: Declared) {
+        (self.ty, self.typmod, self.domain) = (ty, typmod, domain);
     }
 
     /// The default or generation expression.
@@ -466,6 +521,14 @@ impl IndexKey {
 }
 
 impl View {
+    pub fn option(&self, name: &str) -> Option<&str> {
+        self.options.iter().find_map(|option| option.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    pub fn has_option(&self, name: &str) -> bool {
+        self.option(name).and_then(lc_sql_types::parse_bool) == Some(true)
+    }
+
     /// The name by which the query knows a column of a table or view. None if the column was added later, and is
     /// therefore invisible to the query, also to `*`.
     pub fn source_name(&self, relation: Oid, id: ColumnId) -> Option<&str> {

@@ -5,15 +5,17 @@
 
 use std::sync::Arc;
 
+use lc_sql_syntax::ast::{Deferral, Event, ParameterMode, Privilege, Timing, TriggerMode};
 use lc_sql_txn::{Format, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{
-    Collation, EnumLabel, Error, FIRST_USER_OID, Result, Type, Value, bail, decode_value, encode_value, error,
+    Collation, EnumLabel, Error, Result, Type, Value, Volatility, bail, decode_value, encode_value, error,
 };
 
 use super::{
-    Action, Column, ColumnDefault, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index, IndexKey,
-    IndexPhase, KeySource, Locality, Namespace, Object, Region, Regions, Rewrite, Sequence, SourceColumn, SuperRegion,
-    Survival, Table, View, ZoneConfig, invalid,
+    Action, Aggregate, Body, Column, ColumnDefault, Composite, Constraint, ConstraintKind, Declared, Domain, Enum,
+    Expression, Extension, ForeignKey, Function, Header, Index, IndexKey, IndexPhase, KeySource, Locality, Namespace,
+    Object, Parameter, Policy, Region, Regions, Rewrite, RowSecurity, Sequence, SourceColumn, Statistics, SuperRegion,
+    Survival, Table, Trigger, View, ZoneConfig, invalid,
 };
 
 const VERSION_MAX: u8 = 2;
@@ -188,6 +190,7 @@ impl<A: Stored, B: Stored> Stored for (A, B) {
 
 impl Stored for Value {
     fn write(&self, out: &mut Output) {
+        out.is_incomplete |= self.as_array().is_ok_and(|array| !array.inner.is_empty());
         encode_value(self, &mut out.bytes);
     }
 
@@ -198,13 +201,13 @@ impl Stored for Value {
 
 impl Stored for Type {
     fn write(&self, out: &mut Output) {
-        (self.base().oid(), self.is_array()).write(out);
+        let is_recent = matches!(self.base(), Type::TID | Type::REFCURSOR | Type::XID8 | Type::CITEXT);
+        out.is_incomplete |= is_recent || self.base().is_row() && self.definition().is_some();
+        (self.code(), self.is_array()).write(out);
     }
 
     fn read(input: &mut Input) -> Result<Self> {
-        let (oid, is_array) = <(u32, bool)>::read(input)?;
-        let base = if oid < FIRST_USER_OID { Type::from_oid(oid).ok_or_else(corrupt)? } else { Type::enumeration(oid) };
-        Ok(if is_array { base.array() } else { base })
+        Type::from_code(u32::read(input)?, bool::read(input)?).ok_or_else(corrupt)
     }
 }
 
@@ -316,14 +319,29 @@ records! {
     Partitions { 0 }
     Header { oid namespace name owner grant_id comment } + { owner_key created_ms }
     Namespace { header temporary }
-    Table { header storage columns last_column indexes constraints options locality partitions } + { rewrites }
+    Table { header storage columns last_column indexes constraints options locality partitions } + { rewrites triggers skips_foreign_keys security }
     Rewrite { from before after changes }
-    Column { id name ty typmod not_null default missing hidden comment } + { collation }
+    Column { id name ty typmod not_null default missing hidden comment } + { collation domain }
     Expression { sql columns objects }
     IndexKey { source ty descending nulls_first class } + { collation names_collation order }
     Constraint { oid name kind deferrable initially_deferred validated comment }
     ForeignKey { columns parent parent_columns parent_index match_full on_update on_delete }
-    View { header columns query sources }
+    View { header columns query sources } + { options triggers }
+    Composite { header columns }
+    Domain { header value checks }
+    Declared { ty typmod domain }
+    Extension { header }
+    Statistics { header table }
+    Function {
+        header is_procedure parameters result returns_set body volatility is_strict is_definer is_public settings hints
+    } [parsed]
+    Parameter { name mode ty default }
+    Aggregate { transition is_transition_strict finish state initial }
+    Trigger {
+        oid name timing events columns for_each_row condition function arguments old_table new_table deferral mode comment
+    }
+    RowSecurity { is_enabled is_forced policies }
+    Policy { oid name is_restrictive command roles using check comment }
     SourceColumn { relation id name used }
     Sequence { header storage ty start increment min max cache cycle owned_by }
     Enum { header labels label_oids }
@@ -336,7 +354,21 @@ records! {
 
 variants! {
     IndexPhase { 0 Ready, 1 DeleteOnly, 2 WriteOnly }
-    Object { 1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it), 6 Regions(it) }
+    Object {
+        1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it), 6 Regions(it), 7 Composite(it),
+        8 Domain(it), 9 Function(it), 10 Extension(it), 11 Statistics(it)
+    }
+    Body { 1 Sql(it), 2 Plpgsql(it), 3 Query(it), 4 Aggregate(it) }
+    ParameterMode { 0 In, 1 Out, 2 InOut, 3 Variadic, 4 Table }
+    Volatility { 0 Immutable, 1 Stable, 2 Volatile }
+    Timing { 0 Before, 1 After, 2 InsteadOf }
+    Event { 0 Insert, 1 Delete, 2 Update, 3 Truncate }
+    Deferral { 0 NotDeferrable, 1 InitiallyImmediate, 2 InitiallyDeferred }
+    TriggerMode { 0 Origin, 1 Replica, 2 Always, 3 Disabled }
+    Privilege {
+        0 Select, 1 Insert, 2 Update, 3 Delete, 4 Truncate, 5 References, 6 Trigger, 7 Usage, 8 Create, 9 Connect,
+        10 Temporary, 11 Execute
+    }
     Locality { 0 Primary, 1 Global, 2 Region(it), 3 ByRow(it), 4 Zone(it) }
     Survival { 1 Zone, 2 Region }
     ColumnDefault { 0 Null, 1 Expression(it), 2 Identity { sequence always }, 3 Generated(it) }

@@ -54,7 +54,7 @@ impl FeedTable {
     pub fn columns(&self) -> Result<String> {
         let describe = |Column { id, name, ty, typmod, missing, .. }: &Column| {
             let enum_type = self.names.0.enum_type(ty.base().oid());
-            let type_name = if enum_type.is_some() { ty.display(&self.names) } else { ty.format(*typmod) };
+            let type_name = if ty.definition().is_some() { ty.display(&self.names) } else { ty.format(*typmod) };
             let (name, type_name, is_key) = (json!(name), json!(type_name), self.is_key(*id));
             let mut text = format!(r#"{{"id":{id},"name":{name},"type":{type_name},"key":{is_key}"#);
             if let Some(enum_type) = enum_type {

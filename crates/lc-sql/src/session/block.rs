@@ -7,11 +7,11 @@ use lc_sql_txn::{CommitId, Freshness, LockMode, LockName, LockWait};
 use lc_sql_types::{Error, Result, bail, error};
 use serde::{Deserialize, Serialize};
 
-use super::Session;
 use super::routing::MOVABLE_SAVEPOINTS_MAX;
 use super::settings::Layers;
+use super::{Mark, Session};
 use crate::statement::freshness_of;
-use crate::table::{self, Deferred, DeferredMark};
+use crate::table::{self, Deferred};
 
 /// Shared by the transactions that are committing the move of a table. No object has this oid.
 const MOVES_LOCK: LockName = LockName::Object(0);
@@ -72,10 +72,7 @@ pub struct Checkpoint {
 struct Savepoint {
     name: String,
     number: u64,
-    rows: lc_sql_txn::Savepoint,
-    deferred: DeferredMark,
-    settings: Layers,
-    user_edits: usize,
+    mark: Mark,
 }
 
 impl Block {
@@ -86,7 +83,7 @@ impl Block {
     /// Before the transaction is pinned, a savepoint has only its name and settings.
     pub fn movable_savepoints(&self) -> Vec<(String, Layers)> {
         let savepoints = if self.is_pinned { &[][..] } else { &self.savepoints };
-        savepoints.iter().map(|it| (it.name.clone(), it.settings.clone())).collect()
+        savepoints.iter().map(|it| (it.name.clone(), it.mark.settings.clone())).collect()
     }
 }
 
@@ -166,6 +163,7 @@ impl Session {
         self.portals.retain(|_, portal| portal.outlives_transaction(is_committed));
         state.settings.end_transaction(is_committed);
         state.dropped_at_commit.clear();
+        state.code.end_transaction();
         state.truncate_user_edits(0);
         (state.moved_into, state.moved_tables) = Default::default();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
@@ -220,7 +218,7 @@ impl Session {
         self.rollback();
         (self.block, self.state.meter.has_run) = (block, false);
         self.state.settings.restore(settings);
-        savepoints.into_iter().for_each(|it| self.push_savepoint(it.name, it.settings));
+        savepoints.into_iter().for_each(|it| self.push_savepoint(it.name, it.mark.settings));
         true
     }
 
@@ -246,6 +244,9 @@ impl Session {
         self.txn.set_stay(self.state.settings.stays);
         self.block.is_follower_read = statement.and_then(Statement::as_of).is_some();
         self.state.add_temporary_to_path();
+        if let Some(Statement::Fetch { cursor, .. } | Statement::Close(Some(cursor))) = statement {
+            self.adopt_cursor(cursor)?;
+        }
         match (self.block.status, statement) {
             (Status::Idle, _) => {
                 (self.block.status, self.state.transaction_micros) = (Status::Implicit, self.state.statement_micros);
@@ -283,8 +284,8 @@ impl Session {
             Transaction::Savepoint(name) => self.add_savepoint(name).map(|()| "SAVEPOINT")?,
             Transaction::Release(name) => {
                 let index = self.find_savepoint("RELEASE SAVEPOINT", name)?;
-                self.txn.release(self.block.savepoints[index].rows);
-                self.state.settings.restore_access_mode(&self.block.savepoints[index].settings);
+                self.block.savepoints[index].mark.release(&self.txn);
+                self.state.settings.restore_access_mode(&self.block.savepoints[index].mark.settings);
                 self.state.add_temporary_to_path();
                 self.block.savepoints.truncate(index);
                 "RELEASE"
@@ -363,15 +364,9 @@ impl Session {
 
     pub(super) fn push_savepoint(&mut self, name: String, settings: Layers) {
         self.block.savepoint_count += 1;
-        let (number, rows, deferred) = (self.block.savepoint_count, self.txn.savepoint(), self.state.deferred.mark());
-        self.block.savepoints.push(Savepoint {
-            name,
-            number,
-            rows,
-            deferred,
-            settings,
-            user_edits: self.state.user_edits.len(),
-        });
+        let mut mark = Mark::new(&self.txn, &self.state);
+        mark.settings = settings;
+        self.block.savepoints.push(Savepoint { name, number: self.block.savepoint_count, mark });
     }
 
     fn find_savepoint(&self, command: &str, name: &str) -> Result<usize> {
@@ -386,10 +381,7 @@ impl Session {
         self.block.savepoints.truncate(index + 1);
         let savepoint = &self.block.savepoints[index];
         self.portals.retain(|_, portal| portal.savepoint_count < Some(savepoint.number));
-        self.txn.rollback_to(savepoint.rows);
-        self.state.deferred.rollback_to(&savepoint.deferred);
-        self.state.truncate_user_edits(savepoint.user_edits);
-        self.state.settings.restore(savepoint.settings.clone());
+        savepoint.mark.return_to(&self.txn, &mut self.state);
     }
 
     /// Fails if the statement is a transaction of its own, in which it would have no effect.

@@ -53,9 +53,10 @@ impl Session {
                 let tag = if *analyze_only { "ANALYZE" } else { self.refuse_block("VACUUM").map(|()| "VACUUM")? };
                 ddl::vacuum(&mut self.context()?, tables).map(|()| tag)?
             }
-            // Every commit is durable, and no session can listen.
+            // Every commit is durable.
             Statement::Checkpoint => "CHECKPOINT",
-            Statement::Unlisten(_) => "UNLISTEN",
+            Statement::Listen(channel) => self.state.listen(&self.txn, Some(channel), true).map(|()| "LISTEN")?,
+            Statement::Unlisten(it) => self.state.listen(&self.txn, it.as_ref(), false).map(|()| "UNLISTEN")?,
             _ => self.change_session(statement)?,
         };
         Ok(tag.to_owned())
@@ -67,9 +68,7 @@ impl Session {
                 if set.local {
                     self.warn_outside_block("SET LOCAL");
                 }
-                let value = settings::value_of(set)?;
-                settings::require_format(&self.txn, &set.name, value.as_deref())?;
-                self.state.set(&set.name, value.as_deref(), set.local).map(|()| "SET")?
+                self.state.run_set(&self.txn, set).map(|()| "SET")?
             }
             Statement::SetTransaction { modes, session: true } => self.set_modes(*modes, "default_").map(|()| "SET")?,
             Statement::SetTransaction { modes, session: false } => {
@@ -96,6 +95,7 @@ impl Session {
             }
             Statement::Close(None) => {
                 self.portals.clear();
+                self.state.code.cursors.clear();
                 "CLOSE CURSOR ALL"
             }
             _ => return Err(Error::internal("the statement needs a plan")),
@@ -135,6 +135,7 @@ impl Session {
                 self.close_named_statements();
                 self.state.set("role", None, false)?;
                 self.state.settings.reset_all();
+                self.state.listen(&self.txn, None, false)?;
                 self.discard(Discard::Sequences)?;
                 self.discard(Discard::Temp)?;
                 self.txn.unlock_all_for_session();

@@ -11,6 +11,7 @@ use lc_sql_types::{Error, Result, VALUE_BYTES_MAX, Value, bail, error};
 
 use super::portal::{Portal, Stage};
 use super::{Formats, Outcome, Output, Parsed, Scope, Session};
+use crate::code::CodeCursor;
 use crate::context::Context;
 use crate::exec::StoredRows;
 use crate::statement::{Execution, Plan};
@@ -175,6 +176,17 @@ impl Session {
         (portal.is_held, portal.formats) = (declared.hold, Formats(vec![declared.binary.into()]));
         self.add_portal(&declared.name, portal)?;
         Ok(Outcome::Complete("DECLARE CURSOR".to_owned()))
+    }
+
+    /// Makes a cursor that stored code has opened one of the client's.
+    pub(super) fn adopt_cursor(&mut self, name: &str) -> Result<()> {
+        let Some(CodeCursor { columns, rows, position, .. }) = self.state.code.cursors.remove(name) else {
+            return Ok(());
+        };
+        let scope = Scope { snapshot: Snapshot::latest(), schema: self.state.schemas.last().clone() };
+        let cursor = Box::new(Cursor { stored: rows, position, is_scrollable: true, ..Cursor::empty(scope) });
+        let parsed = self.parse("")?.pop().ok_or_else(|| Error::internal("an empty text has no statement"))?;
+        self.add_portal(name, Portal::new(Arc::new(parsed), Some(columns), Stage::Started(cursor, "SELECT")))
     }
 
     /// `FETCH`, or `MOVE` if the statement's `portal` has no columns.

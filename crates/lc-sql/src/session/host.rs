@@ -12,8 +12,9 @@ use super::{Cluster, RegionChange};
 use crate::schema::Restrictions;
 use crate::{Access, Monitor};
 
-/// The stack of a session's thread. It holds the deepest statement that is accepted, also in an unoptimised build.
-pub const STACK_BYTES: usize = 64 << 20;
+/// The stack of a session's thread. It holds the deepest statement that is accepted inside the deepest stored code,
+/// also in an unoptimised build.
+pub const STACK_BYTES: usize = (64 << 20) + crate::code::NESTING_BYTES_MAX;
 
 /// The cluster, as one session's user sees it.
 pub trait Host {
@@ -31,6 +32,14 @@ pub trait Host {
     fn users(&self) -> Vec<UserInfo>;
     /// The client's and the server's end of the connection, if it is one over TCP in PostgreSQL's protocol.
     fn addresses(&self) -> Option<[SocketAddr; 2]> {
+        None
+    }
+    /// The most client sessions on this node, if there is a limit.
+    fn connections_max(&self) -> Option<usize> {
+        None
+    }
+    /// When the node started, in microseconds since 1970.
+    fn start_micros(&self) -> Option<i64> {
         None
     }
     /// The user's privileges. Without them, everything is allowed.

@@ -79,6 +79,13 @@ pub(crate) struct Meter {
     pub accesses: RefCell<BTreeMap<(Oid, Partition), (String, Use)>>,
 }
 
+impl Meter {
+    /// The client's query, without its passwords.
+    pub(super) fn query(&self) -> Option<&str> {
+        self.current.as_ref().map(|current| &*current.0.shown)
+    }
+}
+
 impl Session {
     pub(super) fn begin_statement(&mut self, parsed: &Arc<Parsed>) {
         let meter = &self.state.meter;
@@ -105,7 +112,9 @@ impl Session {
                 kind: parsed.statement.as_ref().and_then(kind),
                 is_definition: matches!(
                     parsed.statement,
-                    Some(Statement::Ddl(_) | Statement::Access(_) | Statement::RestoreDatabase { .. })
+                    Some(
+                        Statement::Ddl(_) | Statement::Access(_) | Statement::Do(_) | Statement::RestoreDatabase { .. }
+                    )
                 ),
                 took: self.state.now().saturating_sub(*began),
                 round_trips: self.txn.round_trips().saturating_sub(*round_trips),
@@ -124,6 +133,8 @@ fn kind(statement: &Statement) -> Option<&'static str> {
         Statement::Insert(_) => "INSERT",
         Statement::Update(_) => "UPDATE",
         Statement::Delete(_) => "DELETE",
+        Statement::Merge(_) => "MERGE",
+        Statement::Call(_) | Statement::Do(_) => "CALL",
         Statement::Execute { .. } => "EXECUTE",
         Statement::Fetch { .. } => "FETCH",
         Statement::Copy(_) => "COPY",

@@ -256,7 +256,7 @@ impl Session {
         let sent = self.send_rows(&mut cursor, limit, Some((&*portal, out)))?;
         let outcome = match tag {
             _ if sent == limit => Outcome::Suspended,
-            "SHOW" | "EXPLAIN" => Outcome::Complete(tag.to_owned()),
+            "SHOW" | "EXPLAIN" | "CALL" | "DO" | "NOTIFY" => Outcome::Complete(tag.to_owned()),
             _ if portal.columns.is_some() => Outcome::Complete(format!("{tag} {sent}")),
             _ => return Ok(Outcome::Complete(format!("{tag} {}", cursor.changed_rows))),
         };
@@ -273,7 +273,7 @@ impl Session {
         is_partial: bool,
     ) -> Result<Box<Cursor>> {
         let mut cx = scope.context(&self.txn, &mut self.state);
-        if plan.locks || !plan.writes.is_empty() {
+        if plan.locks || !plan.writes.is_empty() || plan.runs_code {
             // Other portals may have written since this one was bound.
             cx.snapshot = cx.txn.refreshed(&cx.snapshot);
         }
@@ -289,6 +289,10 @@ fn tag_of(plan: &Plan) -> &'static str {
         Command::Insert => "INSERT 0",
         Command::Update => "UPDATE",
         Command::Delete => "DELETE",
+        Command::Merge => "MERGE",
+        Command::Call => "CALL",
+        Command::Do => "DO",
+        Command::Notify => "NOTIFY",
         Command::Explain => "EXPLAIN",
     }
 }

@@ -52,7 +52,8 @@ impl Parsed {
             | S::AlterDatabaseOwner { .. }
             | S::Checkpoint => true,
             S::Set(_) | S::SetTransaction { .. } | S::Reset(_) | S::Show(_) | S::Discard(_) | S::Unlisten(_) => true,
-            S::Deallocate(_) | S::Close(_) | S::Fetch { .. } => true,
+            S::Deallocate(_) | S::Close(_) | S::Fetch { .. } | S::Listen(_) => true,
+            S::Merge(_) | S::Call(_) | S::Do(_) | S::Notify { .. } => false,
             S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::Execute { .. } => false,
             S::Ddl(_) | S::Copy(_) | S::SetConstraints { .. } | S::Lock { .. } | S::Vacuum { .. } => false,
             S::Prepare { .. } | S::DeclareCursor(_) | S::AlterDatabaseRegions { .. } => false,
@@ -65,12 +66,7 @@ impl Parsed {
     }
 
     pub(super) fn has_plan(&self) -> bool {
-        use Statement as S;
-        match &self.statement {
-            Some(S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::DeclareCursor(_)) => true,
-            Some(explain @ S::Explain { .. }) => executed(explain).is_none(),
-            _ => false,
-        }
+        matches!(&self.statement, Some(statement) if has_plan(statement) || matches!(statement, Statement::DeclareCursor(_)))
     }
 
     /// With `infers`, the statement may use more parameters than are declared.
@@ -84,6 +80,14 @@ impl Parsed {
         };
         let columns = plan.columns.as_deref().filter(|_| returns_rows).map(Arc::from);
         Ok(Planned { plan, columns, search_path: cx.session.settings.search_path.clone() })
+    }
+}
+
+pub(crate) fn has_plan(statement: &Statement) -> bool {
+    match statement {
+        Statement::Call(_) | Statement::Do(_) | Statement::Notify { .. } => true,
+        Statement::Explain { .. } => executed(statement).is_none(),
+        _ => statement.is_preparable(),
     }
 }
 
@@ -160,14 +164,22 @@ impl Session {
     /// Whether a text has only `BEGIN`, statements on settings, and queries that change no rows.
     pub fn text_only_reads(&self, text: &str) -> Result<bool> {
         let (script, _memory) = crate::parse::script(&self.state, text)?;
-        Ok(script.statements.iter().all(|(statement, _)| match statement {
-            // Only the outermost `WITH` can write.
-            Statement::Query(query) => {
-                query.with.iter().flat_map(|it| &it.ctes).all(|it| matches!(it.statement, Statement::Query(_)))
-            }
-            Statement::Set(_) | Statement::SetTransaction { .. } | Statement::Reset(_) | Statement::Show(_) => true,
-            other => matches!(other, Statement::Transaction(Transaction::Begin { .. })),
-        }))
+        let may_write =
+            |name: &str| name == "pg_notify" || self.state.schemas.last().functions_named(name).next().is_some();
+        let is_known = |name: &str| crate::callable::Callable::named(name).next().is_some();
+        let mut calls = script.tables.iter().flatten().filter_map(|name| name.strip_suffix("()"));
+        // A view can call a function too.
+        let reads_views = script.tables.iter().flatten().any(|name| self.state.schemas.last().has_view_with_code(name));
+        let runs_code = reads_views || calls.any(|name| may_write(name) || !is_known(name));
+        Ok(!runs_code
+            && script.statements.iter().all(|(statement, _)| match statement {
+                // Only the outermost `WITH` can write.
+                Statement::Query(query) => {
+                    query.with.iter().flat_map(|it| &it.ctes).all(|it| matches!(it.statement, Statement::Query(_)))
+                }
+                Statement::Set(_) | Statement::SetTransaction { .. } | Statement::Reset(_) | Statement::Show(_) => true,
+                other => matches!(other, Statement::Transaction(Transaction::Begin { .. })),
+            }))
     }
 
     /// Like [`Session::text_only_reads`], for a prepared statement.
@@ -192,7 +204,7 @@ impl Session {
         let parsed = self.parse_one(text)?;
         self.admit(parsed.statement.as_ref())?;
         self.show_active(&parsed);
-        let mut type_of = |oid: u32| match Type::from_oid(oid) {
+        let mut type_of = |oid: u32| match Type::from_oid(oid).filter(|ty| ty.extension().is_none()) {
             None if oid != 0 => user_type(&self.context()?, oid),
             built_in => Ok(built_in.unwrap_or(Type::UNKNOWN)),
         };
@@ -333,7 +345,6 @@ fn counted_bytes(name: &str, text: &str) -> usize {
 }
 
 fn user_type(cx: &Context, oid: u32) -> Result<Type> {
-    let candidates = [Type::enumeration(oid), Type::enumeration(oid - 1).array()];
-    let found = candidates.into_iter().find(|ty| cx.schema.enum_type(ty.base().oid()).is_some());
+    let found = cx.schema.type_with_oid(oid).and_then(|ty| cx.schema.declared(ty, -1)).map(|it| it.ty);
     found.ok_or_else(|| Error::unsupported(format_args!("the type with OID {oid}")))
 }

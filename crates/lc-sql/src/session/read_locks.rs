@@ -4,13 +4,13 @@
 //! transaction must find the same table, or somebody has asked with `LOCK` to keep readers out.
 
 use lc_sql_syntax::ast::CopySource;
-use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, ReadLock};
+use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, ReadLock, Snapshot, Transaction};
 use lc_sql_types::Result;
 
 use super::prepared::Planned;
 use super::{Scope, Session, Status};
 use crate::ddl::{find_relation, with_sources};
-use crate::schema::Oid;
+use crate::schema::{Oid, Schema};
 use crate::statement::Plan;
 
 impl Session {
@@ -57,22 +57,29 @@ impl Session {
         relations: impl Iterator<Item = Oid>,
         Scope { schema, snapshot }: &Scope,
     ) -> Result<bool> {
-        let mut outcome = ReadLock::Unchanged;
-        for oid in relations.flat_map(|oid| with_sources(schema, oid)) {
-            let partitions = schema.table(oid).map_or(Partitions::NONE, |table| table.partitions);
-            outcome = outcome.max(self.txn.lock_for_reading(oid, partitions | Partition::MAIN)?);
-        }
-        if !self.stays_here() {
-            self.txn.release_read_locks(0);
-        }
-        Ok(match outcome {
-            _ if self.txn.isolation() != Isolation::ReadCommitted => false,
-            ReadLock::Unchanged => false,
-            ReadLock::Granted => {
-                self.txn.schema_version(snapshot)?
-                    != self.txn.schema_version(&self.txn.current_in(Partitions::NONE)?)?
-            }
-            ReadLock::Awaited => true,
-        })
+        lock_for_reading(&self.txn, relations, schema, snapshot, self.stays_here())
     }
+}
+
+pub(super) fn lock_for_reading(
+    txn: &Transaction,
+    relations: impl Iterator<Item = Oid>,
+    schema: &Schema,
+    snapshot: &Snapshot,
+    keeps_locks: bool,
+) -> Result<bool> {
+    let mut outcome = ReadLock::Unchanged;
+    for oid in relations.flat_map(|oid| with_sources(schema, oid)) {
+        let partitions = schema.table(oid).map_or(Partitions::NONE, |table| table.partitions);
+        outcome = outcome.max(txn.lock_for_reading(oid, partitions | Partition::MAIN)?);
+    }
+    if !keeps_locks {
+        txn.release_read_locks(0);
+    }
+    Ok(match outcome {
+        _ if txn.isolation() != Isolation::ReadCommitted => false,
+        ReadLock::Unchanged => false,
+        ReadLock::Granted => txn.schema_version(snapshot)? != txn.schema_version(&txn.current_in(Partitions::NONE)?)?,
+        ReadLock::Awaited => true,
+    })
 }

@@ -75,8 +75,31 @@ impl Residency {
                 *self.linked.entry(relation).or_default() |= partition;
             }
         }
+        self.follow_functions(schema, session);
         let placements = self.partitions.iter().map(|it| self.placement(it).to_vec()).collect();
         session.process.activity.lock().placements = placements;
+    }
+
+    /// A call, and a change of a table with triggers, reach the relations that the functions name.
+    fn follow_functions(&mut self, schema: &Schema, session: &State) {
+        let functions =
+            schema.objects().filter_map(|it| schema.function(it.header().oid)).filter(|_| !self.occupied.is_empty());
+        for function in functions {
+            let names = crate::code::tables_of(schema, session, function);
+            let [direct, linked] = [&self.relations, &self.linked].map(|known| {
+                names.iter().filter_map(|it| known.get(it)).flat_map(|it| it.iter()).collect::<Partitions>()
+            });
+            let fires = |object: &&Object| object.triggers().iter().any(|it| it.function == function.oid);
+            for name in schema
+                .objects()
+                .filter(fires)
+                .map(|it| it.header().name.clone())
+                .chain([format!("{}()", function.name)])
+            {
+                *self.relations.entry(name.clone()).or_default() |= direct;
+                *self.linked.entry(name).or_default() |= linked;
+            }
+        }
     }
 
     fn placement(&self, partition: Partition) -> &[String] {
@@ -235,12 +258,14 @@ impl Session {
                     is_outdated |= border.is_outdated_by(ddl, tables);
                     continue;
                 }
-                _ if is_outdated && (name.is_some() || !tables.is_empty()) => {
+                _ if is_outdated && (name.is_some() || tables.iter().any(|it| !it.ends_with("()"))) => {
                     Err(border.refusal("an earlier statement of the query may restrict its tables"))
                 }
                 _ => source.map_or_else(|| border.check(tables), |it| border.check_prepared(&self.state, &it)),
             };
-            let outcome = outcome.and_then(|()| self.check_known(tables, &script.ctes));
+            // A block may create the tables that it names.
+            let known = if let Statement::Do(_) = statement { tables } else { &script.ctes };
+            let outcome = outcome.and_then(|()| self.check_known(tables, known));
             outcome.map_err(|refusal| self.check_not_failed().err().unwrap_or(refusal))?;
         }
         Ok(())
@@ -250,7 +275,7 @@ impl Session {
     fn check_known(&self, tables: &[String], ctes: &[String]) -> Result<()> {
         let known: BTreeSet<_> = ctes.iter().chain(&self.residency.reported.new).collect();
         let exists = |name| self.state.schemas.last().has_relation_named(name) || system::table_named(name).is_some();
-        match tables.iter().find(|&name| !known.contains(name) && !exists(name.as_str())) {
+        match tables.iter().find(|&name| !name.ends_with("()") && !known.contains(name) && !exists(name.as_str())) {
             Some(name) => Err(error!(UNDEFINED_TABLE, "relation \"{name}\" does not exist")),
             None => Ok(()),
         }

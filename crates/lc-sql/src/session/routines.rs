@@ -44,6 +44,12 @@ routines! {
     Routine::new("inet_server_port", &[], Type::INT4, |cx, _| Ok(address(cx, |[_, server]| port(server)))),
     Routine::new("pg_is_in_recovery", &[], Type::BOOL, |cx, _| Ok((cx.session.settings.get("in_hot_standby")? == "on").into())),
     Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
+    Routine::new("pg_current_xact_id", &[], Type::XID8, transaction_id).at_primary(),
+    Routine::new("pg_trigger_depth", &[], Type::INT4, |cx, _| Ok(Value::Int(cx.session.code.trigger_depth as i64))),
+    Routine::new("pg_notify", &[Type::TEXT, Type::TEXT], Type::VOID, super::notifications::notify).volatile().at_primary().lax(),
+    Routine::new("pg_postmaster_start_time", &[], Type::TIMESTAMPTZ, |cx, _| Ok(cx.session.host.start_micros().map(Value::from_unix_micros).into())),
+    Routine::new("_pg_listening_channels", &[], Type::TEXT.array(), |cx, _| Ok(Value::array(cx.session.settings.channels().map(|it| Value::text(it.0)).collect()))),
+    Routine::new("current_query", &[], Type::TEXT, |cx, _| Ok(cx.session.meter.query().into())).volatile(),
     Routine::new("setseed", &[Type::FLOAT8], Type::VOID, super::seed::set_seed).volatile(),
     Routine::new("pg_sleep", &[Type::FLOAT8], Type::VOID, sleep).volatile(),
     Routine::new("pg_cancel_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, false))

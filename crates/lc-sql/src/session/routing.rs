@@ -360,7 +360,7 @@ fn script_needs(cx: &mut Context, statements: &[Parsed]) -> Result<Needs> {
     for parsed in statements {
         cx.check_interrupts()?;
         let needs = match &parsed.statement {
-            Some(Statement::Query(_) | Statement::Insert(_) | Statement::Update(_) | Statement::Delete(_)) => {
+            Some(statement) if super::has_plan(statement) && !matches!(statement, Statement::Explain { .. }) => {
                 parsed.plan(cx, &[], false).and_then(|it| Needs::of(cx, &it.plan, &[])).unwrap_or(Needs::PRIMARY)
             }
             Some(Statement::Copy(copy)) => Needs::of_copy(cx, copy).unwrap_or(Needs::PRIMARY),

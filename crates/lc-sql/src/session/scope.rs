@@ -30,6 +30,13 @@ impl Scope {
     }
 }
 
+impl State {
+    pub(super) fn schema_at(&mut self, txn: &Transaction, snapshot: &Snapshot) -> Result<Arc<Schema>> {
+        let schema = self.schemas.load(txn, snapshot)?;
+        Ok(if schema.regions().is_some() { self.schemas.follow(self.host.cluster()) } else { schema })
+    }
+}
+
 impl Session {
     /// The context of a new statement. With localities its snapshot has only the schema: the plan names the partitions.
     pub(super) fn context(&mut self) -> Result<Context<'_>> {
@@ -126,11 +133,7 @@ impl Session {
     }
 
     pub(super) fn scope_of(&mut self, snapshot: Snapshot) -> Result<Scope> {
-        let mut schema = self.state.schemas.load(&self.txn, &snapshot)?;
-        if schema.regions().is_some() {
-            schema = self.state.schemas.follow(self.state.host.cluster());
-        }
-        Ok(Scope { schema, snapshot })
+        Ok(Scope { schema: self.state.schema_at(&self.txn, &snapshot)?, snapshot })
     }
 
     fn fixed_scope(&mut self, snapshot: Snapshot, pins: bool) -> Result<Scope> {

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use definitions::{DEFINITIONS, Definition, Kind, names_in, timeout};
+pub(crate) use definitions::names_in;
+use definitions::{DEFINITIONS, Definition, Kind, timeout};
 use lc_sql_syntax::ast::{Set, SetValue};
 use lc_sql_txn::{Format, Isolation, Transaction};
 use lc_sql_types::{Collation, Encoding, Error, Result, Style, Zone, bail, error, quote_ident};
@@ -33,6 +34,9 @@ const REPORTED: [&str; 13] = [
     "standard_conforming_strings",
     "TimeZone",
 ];
+
+/// Begins the names that hold the channels of `LISTEN`. No statement can set them.
+const CHANNEL: &str = "lightcone.listening.";
 
 type Values = Arc<BTreeMap<String, String>>;
 
@@ -64,6 +68,10 @@ pub(crate) struct Settings {
     pub is_read_only: bool,
     pub reads_locally: bool,
     pub stays: bool,
+    /// `session_replication_role` is `replica`.
+    pub is_replica: bool,
+    /// Whether a `LISTEN` is committed.
+    pub is_listening: bool,
     pub statement_timeout: Option<Duration>,
     pub lock_timeout: Option<Duration>,
 }
@@ -77,6 +85,11 @@ pub(crate) struct SettingInfo {
     pub description: &'static str,
     pub default: String,
     pub is_fixed: bool,
+}
+
+fn channels(values: &Values) -> impl Iterator<Item = (&str, &str)> {
+    let from = values.range::<str, _>((std::ops::Bound::Included(CHANNEL), std::ops::Bound::Unbounded));
+    from.map_while(|(name, value)| Some((name.strip_prefix(CHANNEL)?, &**value)))
 }
 
 impl Layers {
@@ -93,6 +106,7 @@ impl Layers {
 impl From<Layers> for Settings {
     fn from(layers: Layers) -> Settings {
         let get = |name| layers.get(name).unwrap_or_default();
+        let is_listening = channels(&layers.committed).next().is_some();
         let role = Some(get("role")).filter(|role| !role.eq_ignore_ascii_case("none"));
         let expand =
             |name: String| if name == "$user" { role.unwrap_or(get("session_authorization")).to_owned() } else { name };
@@ -103,6 +117,7 @@ impl From<Layers> for Settings {
             style: Style {
                 extra_float_digits: get("extra_float_digits").parse().unwrap_or(1),
                 day_first: get("DateStyle").ends_with("DMY"),
+                year_first: get("DateStyle").ends_with("YMD"),
                 iso_intervals: get("IntervalStyle") == "iso_8601",
                 escape_bytea: get("bytea_output") == "escape",
                 encoding: Encoding::named(get("client_encoding")).unwrap_or_default(),
@@ -116,6 +131,8 @@ impl From<Layers> for Settings {
             is_read_only: get("transaction_read_only") == "on",
             reads_locally: get("lightcone.read") == "session",
             stays: get("lightcone.stay") == "on",
+            is_listening,
+            is_replica: get("session_replication_role") == "replica",
             statement_timeout: timeout(get("statement_timeout")),
             lock_timeout: timeout(get("lock_timeout")),
             layers,
@@ -182,6 +199,30 @@ impl Settings {
         Ok(layers.into())
     }
 
+    /// The committed channels, each with the value from [`Settings::set_channel`].
+    pub fn channels(&self) -> impl Iterator<Item = (&str, &str)> {
+        channels(&self.layers.committed)
+    }
+
+    /// Adds a channel unless it is there. Without a value, removes it, or without a name all of them.
+    pub(super) fn set_channel(&mut self, name: Option<&String>, value: Option<String>) -> Result<()> {
+        let (mut layers, key) = (self.layers.clone(), name.map(|name| format!("{CHANNEL}{name}")));
+        if value.is_some()
+            && channels(&layers.current).map(|it| CHANNEL.len() + it.0.len() + it.1.len()).sum::<usize>() > BYTES_MAX
+        {
+            bail!(PROGRAM_LIMIT_EXCEEDED, "the session listens on too many channels");
+        }
+        for values in [&mut layers.current, &mut layers.session].map(Arc::make_mut) {
+            match (&key, &value) {
+                (Some(key), Some(value)) => _ = values.entry(key.clone()).or_insert_with(|| value.clone()),
+                (Some(key), None) => _ = values.remove(key),
+                (None, _) => values.retain(|name, _| !name.starts_with(CHANNEL)),
+            }
+        }
+        self.restore(layers);
+        Ok(())
+    }
+
     /// Changes a setting of a new session as if it were the server's default.
     pub(super) fn preset(&mut self, name: &str, value: &str) {
         let mut layers = self.layers.clone();
@@ -194,7 +235,9 @@ impl Settings {
     pub(super) fn reset_all(&mut self) {
         let (mut session, mut current) = (self.layers.initial.clone(), self.layers.initial.clone());
         for (new, old) in [(&mut session, &self.layers.session), (&mut current, &self.layers.current)] {
-            old.get("role").map(|role| Arc::make_mut(new).insert("role".to_owned(), role.clone()));
+            for (name, value) in old.iter().filter(|it| it.0 == "role" || it.0.starts_with(CHANNEL)) {
+                Arc::make_mut(new).insert(name.clone(), value.clone());
+            }
         }
         for (name, value) in self.layers.current.iter().filter(|it| is_transaction_mode(it.0)) {
             Arc::make_mut(&mut current).insert(name.clone(), value.clone());
@@ -269,8 +312,35 @@ pub(super) fn require_format(txn: &Transaction, name: &str, value: Option<&str>)
         txn.require_format(Format::Level15, "a client encoding other than UTF8")?;
     } else if name.eq_ignore_ascii_case("role") && value.is_some_and(|role| !role.eq_ignore_ascii_case("none")) {
         txn.require_format(Format::Level15, "SET ROLE")?;
+    } else if value.is_some_and(|value| matches!(&*value.to_ascii_lowercase(), "replica" | "ymd" | "iso, ymd"))
+        && !name.contains('.')
+    {
+        txn.require_format(Format::Level15, "this value")?;
     }
     Ok(())
+}
+
+/// Checks a setting for the definition of a function, and returns its name and value.
+pub(crate) fn function_setting(session: &super::State, set: &Set) -> Result<(String, Option<String>)> {
+    let (name, value, mut checked) = (spelling(&set.name), value_of(set)?, BTreeMap::new());
+    match &*name {
+        crate::code::COPY_RESTRICTED => {
+            session.require_admin("setting")?;
+            let value =
+                value.map(|it| if lc_sql_types::parse_bool(&it) == Some(true) { "on" } else { "off" }.to_owned());
+            return Ok((name, value));
+        }
+        "role" | "client_encoding" => {
+            return Err(Error::unsupported(format_args!("{name} as the setting of a function")));
+        }
+        "session_replication_role" => session.require_replica_right()?,
+        _ if is_transaction_mode(&name) => {
+            return Err(Error::unsupported(format_args!("{name} as the setting of a function")));
+        }
+        _ => {}
+    }
+    assign(&mut checked, &name, value.as_deref())?;
+    Ok((name, checked.into_values().next()))
 }
 
 /// The value in a `SET` statement, or `None` for `DEFAULT`.

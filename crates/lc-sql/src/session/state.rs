@@ -20,15 +20,29 @@ use crate::sequence::SequenceValues;
 use crate::table::{Attempt, Deferred};
 
 /// Further notices of one statement are dropped.
-const NOTICES_MAX: usize = 1000;
+const NOTICES_MAX: usize = 10_000;
+const NOTICE_BYTES_MAX: usize = 8 << 20;
 
 /// The kinds of messages that fail no statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Severity {
+    /// From `RAISE DEBUG`.
+    Debug,
+    /// From `RAISE LOG`.
+    Log,
+    /// From `RAISE INFO`. The client always gets it.
+    Info,
     /// Useful to know.
     Notice,
     /// Probably a mistake.
     Warning,
+}
+
+impl Severity {
+    /// As the protocol writes it.
+    pub fn name(self) -> &'static str {
+        ["DEBUG", "LOG", "INFO", "NOTICE", "WARNING"][self as usize]
+    }
 }
 
 pub(crate) struct State {
@@ -43,6 +57,8 @@ pub(crate) struct State {
     pub schemas: SchemaReader,
     pub deferred: Deferred,
     pub attempt: Attempt,
+    pub code: crate::code::Running,
+    pub(super) notifications: super::notifications::Notifications,
     /// The partitions that the statement must not use, because their rows do not fit its schema yet.
     pub unrecovered: Partitions,
     /// The partitions into which the transaction has moved tables, if they can be restricted.
@@ -63,6 +79,7 @@ pub(crate) struct State {
     pub region: String,
     pub(super) process: Arc<Process>,
     pub(super) notices: Vec<(Severity, Error)>,
+    notice_bytes: usize,
     pub freshness: Freshness,
     /// Whether the transaction has taken a snapshot, which fixes its modes.
     pub(super) has_queried: bool,
@@ -91,7 +108,8 @@ impl State {
             .map(|(name, value)| (name.clone(), value.clone()))
             .chain(settings)
             .collect();
-        let settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
+        let mut settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
+        host.connections_max().into_iter().for_each(|count| settings.preset("max_connections", &count.to_string()));
         let (now, name) = (host.wall_micros(), database.name.clone());
         let client = host.addresses().map(|[client, _]| client);
         let activity =
@@ -111,6 +129,8 @@ impl State {
             statement_micros: now,
             deferred: Deferred::default(),
             attempt: Attempt::default(),
+            code: Default::default(),
+            notifications: Default::default(),
             unrecovered: Partitions::NONE,
             moved_into: Partitions::NONE,
             moved_tables: Default::default(),
@@ -123,11 +143,15 @@ impl State {
             prepared: BTreeMap::new(),
             prepared_bytes: 0,
             notices: Vec::new(),
+            notice_bytes: 0,
             freshness: Freshness::Strong,
             has_queried: false,
             transaction_id: None,
         };
         state.settings.role.iter().try_for_each(|role| state.check_role(role))?;
+        if state.settings.is_replica {
+            state.require_replica_right()?;
+        }
         state.engine.add(&state.process);
         Ok(state)
     }
@@ -182,16 +206,32 @@ impl State {
         self.report(Severity::Warning, warning);
     }
 
-    fn report(&mut self, severity: Severity, message: Error) {
-        let level = self.settings.get("client_min_messages").unwrap_or_default();
-        if !matches!((level, severity), ("error", _) | ("warning", Severity::Notice))
-            && self.notices.len() < NOTICES_MAX
-        {
+    pub fn report(&mut self, severity: Severity, message: Error) {
+        let is_wanted = match (severity, self.settings.get("client_min_messages").unwrap_or_default()) {
+            (Severity::Debug, level) => level.starts_with("debug"),
+            (Severity::Log, level) => level.starts_with("debug") || level == "log",
+            (Severity::Notice, "error" | "warning") | (Severity::Warning, "error") => false,
+            _ => true,
+        };
+        if self.notices.is_empty() {
+            self.notice_bytes = 0;
+        }
+        if is_wanted && self.notices.len() < NOTICES_MAX && self.notice_bytes < NOTICE_BYTES_MAX {
+            self.notice_bytes += message.text_bytes();
             self.notices.push((severity, message));
         }
     }
 
-    pub(super) fn is_superuser(&self) -> bool {
+    pub fn notice_count(&self) -> usize {
+        self.notices.len()
+    }
+
+    /// Takes back the notices of a statement that runs again.
+    pub fn truncate_notices(&mut self, count: usize) {
+        self.notices.truncate(count);
+    }
+
+    pub fn is_superuser(&self) -> bool {
         self.access().map_or_else(|| is_superuser(&*self.host, &self.user), |access| access.is_superuser())
     }
 
@@ -204,6 +244,14 @@ impl State {
         bail!(INVALID_PARAMETER_VALUE, "role \"{role}\" does not exist")
     }
 
+    /// Without triggers and foreign keys, a session could break any rule of the database.
+    pub fn require_replica_right(&self) -> Result<()> {
+        if !self.owns_database() {
+            bail!(INSUFFICIENT_PRIVILEGE, "permission denied to set parameter \"session_replication_role\"");
+        }
+        Ok(())
+    }
+
     pub(super) fn application_name(&self) -> String {
         self.settings.get("application_name").unwrap_or_default().to_owned()
     }
@@ -211,6 +259,11 @@ impl State {
     /// `SET`, or `RESET` if there is no value.
     pub(super) fn set(&mut self, name: &str, value: Option<&str>, is_local: bool) -> Result<()> {
         let changed = self.settings.with(name, value, is_local)?;
+        if changed.role != self.settings.role && self.code.definer.is_some() {
+            bail!(INSUFFICIENT_PRIVILEGE, "cannot set parameter \"role\" within security-definer function");
+        } else if changed.is_replica && !self.settings.is_replica {
+            self.require_replica_right()?;
+        }
         changed
             .role
             .iter()

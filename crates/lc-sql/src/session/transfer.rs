@@ -114,7 +114,7 @@ impl Session {
         let (state, changed) = (&self.state, self.transferred.changed_statements.as_ref());
         let source = |name: &String| {
             let it = state.prepared.get(name).filter(|it| !name.is_empty() || it.text.len() <= unnamed_bytes_max)?;
-            let parameters = it.parameters.iter().map(|ty| (ty.base().oid(), ty.is_array())).collect();
+            let parameters = it.parameters.iter().map(|ty| (ty.code(), ty.is_array())).collect();
             let text = (!it.is_withheld).then(|| it.text.clone());
             Some(Source { text, parameters, results: it.result_oids.clone(), from_sql: it.from_sql })
         };
@@ -181,9 +181,8 @@ impl Session {
 
 impl From<Source> for Prepared {
     fn from(Source { text, parameters, results, from_sql }: Source) -> Prepared {
-        let base = |oid| Type::from_oid(oid).unwrap_or(Type::enumeration(oid));
         let parameters =
-            parameters.into_iter().map(|(oid, is_array)| if is_array { base(oid).array() } else { base(oid) });
+            parameters.into_iter().map(|(code, is_array)| Type::from_code(code, is_array).unwrap_or(Type::UNKNOWN));
         let (is_withheld, text) = (text.is_none(), text.unwrap_or_default());
         Prepared {
             text,

@@ -19,77 +19,107 @@ pub(super) use pending::PendingEdits;
 
 use super::{Session, State, settings};
 use crate::access::{Access, OWNER_ROLE};
+use crate::context::Context;
 
 /// Every node applies each edit to a copy of all users.
 const EDITS_MAX: usize = 100;
 
 impl Session {
     pub(super) fn change_access(&mut self, statement: &Statement) -> Result<&'static str> {
-        let tag = match statement {
-            Statement::CreateRole { .. } => "CREATE ROLE",
-            Statement::AlterRole { .. } | Statement::AlterRoleSet { .. } => "ALTER ROLE",
-            Statement::DefaultPrivileges { .. } => "ALTER DEFAULT PRIVILEGES",
-            Statement::DropRole { .. } => "DROP ROLE",
-            Statement::Grant(_) => "GRANT",
-            Statement::Revoke(_) => "REVOKE",
-            Statement::GrantRoles { .. } => "GRANT ROLE",
-            Statement::RevokeRoles { .. } => "REVOKE ROLE",
-        };
-        self.state.check_read_write(tag)?;
-        let is_for_owners = match statement {
-            Statement::Grant(_) | Statement::Revoke(_) | Statement::DefaultPrivileges { .. } => true,
-            Statement::AlterRoleSet { name, .. } => self.state.role_named(name) == self.state.role(),
-            // Many clients may share the default user.
-            Statement::AlterRole { name, options } => {
-                self.state.role_named(name) == self.state.role()
-                    && self.state.role() != DEFAULT_USER
-                    && options.iter().all(|option| option.name == "password")
-            }
-            _ => false,
-        };
-        if !access(&self.state)?.is_superuser() && !is_for_owners {
-            return Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied: {tag} needs a superuser")
-                .with_hint("Like ACL SETUSER, it needs right:admin, or +@all ~* &* in every region."));
-        }
-        if is_recent(statement) {
-            self.txn.require_format(Format::Level15, "this statement")?;
-        }
-        let is_deferred = self.is_in_block();
+        let (tag, is_deferred) = (authorize(&self.state, &self.txn, statement)?, self.is_in_block());
         // Read before the schema, so that the schema has every living object that a grant names.
-        let (directory, state) = (self.state.directory().unwrap_or_default(), &mut self.state);
-        match statement {
-            Statement::CreateRole { name, if_not_exists: true, .. } if directory.rules(name).is_some() => {
-                state.notice(error!(DUPLICATE_OBJECT, "role \"{name}\" already exists, skipping"));
-            }
-            Statement::CreateRole { name, is_user, options, .. } => {
-                change_users(state, vec![create(&directory, name, *is_user, options)?], is_deferred)?;
-            }
-            Statement::AlterRole { name, options } => {
-                let name = state.role_named(name);
-                alter(state, &directory, &name, options, is_deferred)?;
-            }
-            Statement::AlterRoleSet { name, database, set } => {
-                let name = &state.role_named(name);
-                let edit = set_default(state, &directory, name, database.as_deref(), set.as_ref())?;
-                change_users(state, vec![edit], is_deferred)?;
-            }
-            Statement::DropRole { names, if_exists } => {
-                let edits = drop_roles(state, &directory, names, *if_exists)?;
-                change_users(state, edits, is_deferred)?;
-            }
-            Statement::GrantRoles { roles, members } | Statement::RevokeRoles { roles, members } => {
-                let grants = matches!(statement, Statement::GrantRoles { .. });
-                set_members(state, &directory, (roles, members), grants, is_deferred)?;
-            }
-            Statement::Grant(it) => grant::execute(&mut self.schema_context()?, &directory, it, true, is_deferred)?,
-            Statement::Revoke(it) => grant::execute(&mut self.schema_context()?, &directory, it, false, is_deferred)?,
-            Statement::DefaultPrivileges { roles, schemas, grant, is_grant } => {
-                let edits =
-                    defaults::edits(&mut self.schema_context()?, &directory, (roles, schemas), grant, *is_grant)?;
-                change_users(&mut self.state, edits, is_deferred)?;
-            }
+        let directory = self.state.directory().unwrap_or_default();
+        if !change_roles(&mut self.state, &directory, statement, is_deferred)? {
+            change_privileges(&mut self.schema_context()?, &directory, statement, is_deferred)?;
         }
         Ok(tag)
+    }
+}
+
+pub(super) fn change_access_in_code(cx: &mut Context, statement: &Statement) -> Result<()> {
+    authorize(cx.session, cx.txn, statement)?;
+    let directory = cx.session.directory().unwrap_or_default();
+    if change_roles(cx.session, &directory, statement, true)? {
+        Ok(())
+    } else {
+        change_privileges(cx, &directory, statement, true)
+    }
+}
+
+/// Returns the statement's tag.
+fn authorize(state: &State, txn: &lc_sql_txn::Transaction, statement: &Statement) -> Result<&'static str> {
+    let tag = match statement {
+        Statement::CreateRole { .. } => "CREATE ROLE",
+        Statement::AlterRole { .. } | Statement::AlterRoleSet { .. } => "ALTER ROLE",
+        Statement::DefaultPrivileges { .. } => "ALTER DEFAULT PRIVILEGES",
+        Statement::DropRole { .. } => "DROP ROLE",
+        Statement::Grant(_) => "GRANT",
+        Statement::Revoke(_) => "REVOKE",
+        Statement::GrantRoles { .. } => "GRANT ROLE",
+        Statement::RevokeRoles { .. } => "REVOKE ROLE",
+    };
+    state.check_read_write(tag)?;
+    let is_for_owners = match statement {
+        Statement::Grant(_) | Statement::Revoke(_) | Statement::DefaultPrivileges { .. } => true,
+        Statement::AlterRoleSet { name, .. } => state.role_named(name) == state.role(),
+        // Many clients may share the default user.
+        Statement::AlterRole { name, options } => {
+            state.role_named(name) == state.role()
+                && state.role() != DEFAULT_USER
+                && options.iter().all(|option| option.name == "password")
+        }
+        _ => false,
+    };
+    if !access(state)?.is_superuser() && !is_for_owners {
+        return Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied: {tag} needs a superuser")
+            .with_hint("Like ACL SETUSER, it needs right:admin, or +@all ~* &* in every region."));
+    }
+    if is_recent(statement) {
+        txn.require_format(Format::Level15, "this statement")?;
+    }
+    Ok(tag)
+}
+
+/// False if the statement is about privileges on objects.
+fn change_roles(state: &mut State, directory: &Directory, statement: &Statement, is_deferred: bool) -> Result<bool> {
+    match statement {
+        Statement::CreateRole { name, if_not_exists: true, .. } if directory.rules(name).is_some() => {
+            state.notice(error!(DUPLICATE_OBJECT, "role \"{name}\" already exists, skipping"));
+        }
+        Statement::CreateRole { name, is_user, options, .. } => {
+            change_users(state, vec![create(directory, name, *is_user, options)?], is_deferred)?;
+        }
+        Statement::AlterRole { name, options } => {
+            let name = state.role_named(name);
+            alter(state, directory, &name, options, is_deferred)?;
+        }
+        Statement::AlterRoleSet { name, database, set } => {
+            let name = &state.role_named(name);
+            let edit = set_default(state, directory, name, database.as_deref(), set.as_ref())?;
+            change_users(state, vec![edit], is_deferred)?;
+        }
+        Statement::DropRole { names, if_exists } => {
+            let edits = drop_roles(state, directory, names, *if_exists)?;
+            change_users(state, edits, is_deferred)?;
+        }
+        Statement::GrantRoles { roles, members } | Statement::RevokeRoles { roles, members } => {
+            let grants = matches!(statement, Statement::GrantRoles { .. });
+            set_members(state, directory, (roles, members), grants, is_deferred)?;
+        }
+        Statement::Grant(_) | Statement::Revoke(_) | Statement::DefaultPrivileges { .. } => return Ok(false),
+    }
+    Ok(true)
+}
+
+fn change_privileges(cx: &mut Context, directory: &Directory, statement: &Statement, is_deferred: bool) -> Result<()> {
+    match statement {
+        Statement::Grant(it) => grant::execute(cx, directory, it, true, is_deferred),
+        Statement::Revoke(it) => grant::execute(cx, directory, it, false, is_deferred),
+        Statement::DefaultPrivileges { roles, schemas, grant, is_grant } => {
+            let edits = defaults::edits(cx, directory, (roles, schemas), grant, *is_grant)?;
+            change_users(cx.session, edits, is_deferred)
+        }
+        _ => Ok(()),
     }
 }
 
@@ -180,6 +210,9 @@ fn has(options: &[NamedOption], name: &str) -> bool {
 }
 
 pub(super) fn has_password(statement: &ast::Statement) -> bool {
+    if let ast::Statement::Do(body) = statement {
+        return body.to_ascii_lowercase().contains("password");
+    }
     let ast::Statement::Access(it) = statement else { return false };
     match &**it {
         Statement::CreateRole { options, .. } | Statement::AlterRole { options, .. } => has(options, "password"),

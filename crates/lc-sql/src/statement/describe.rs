@@ -328,6 +328,8 @@ impl<'a> Describer<'a, '_> {
                 name => call(name),
             },
             Op::Routine(routine) => call(routine.name),
+            Op::Stored(stored) => call(&stored.function.name),
+            Op::Transition(is_new) => if *is_new { "NEW TABLE" } else { "OLD TABLE" }.to_owned(),
             Op::Compare(comparison) => infix(symbol(*comparison)),
             Op::Cast { .. } | Op::JsonRecord(_) => format!("({})::{}", args[0], expr.ty.display(self.m.cx)),
             Op::Typmod { .. } => format!("({})::{}", args[0], expr.ty.format(expr.typmod)),
@@ -361,7 +363,7 @@ impl<'a> Describer<'a, '_> {
             Op::SortKey(order) => format!("{} COLLATE \"{}\"", args[0], order.name()),
             Op::Array => format!("ARRAY[{}]", args.join(", ")),
             Op::Row(_) => call("ROW"),
-            Op::Field(index) => format!("({}).f{}", args[0], index + 1),
+            Op::Field(index) | Op::SetField(index) => format!("({}).f{}", args[0], index + 1),
             Op::Element | Op::SetElement => format!("{}[{}]", args[0], args[1..].join("][")),
             Op::Slice => format!("{}[{}]", args[0], args[1..].join(":")),
             Op::Subquery { id, .. } => {
@@ -369,7 +371,7 @@ impl<'a> Describer<'a, '_> {
                 self.mentioned.push((*id, format!("SubPlan {}", id + 1)));
                 format!("(SubPlan {})", id + 1)
             }
-            Op::Once(_) | Op::Sorted | Op::SortedRows => args.concat(),
+            Op::Conform { .. } | Op::Stack | Op::Once(_) | Op::Sorted | Op::SortedRows => args.concat(),
         }
     }
 }

@@ -12,7 +12,7 @@ use crate::access;
 use crate::context::Context;
 use crate::ddl::is_temporary;
 use crate::exec::{Cursor, Footprint, Machine, Spool, Variables};
-use crate::schema::Oid;
+use crate::schema::{ColumnId, Oid};
 use crate::table::{
     Attempt, batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
     require_unrestricted, rerunnable,
@@ -61,6 +61,7 @@ impl Plan {
             Command::Insert => "INSERT",
             Command::Update => "UPDATE",
             Command::Delete => "DELETE",
+            Command::Merge => "MERGE",
             _ => "a statement that changes or locks rows",
         }
     }
@@ -69,11 +70,14 @@ impl Plan {
 impl Execution {
     /// May move the context on to a newer snapshot and schema.
     pub fn start(cx: &mut Context, plan: &Arc<Plan>, mut parameters: Vec<Value>) -> Result<Execution> {
+        if !cx.session.code.is_running() {
+            cx.session.code.read = Partitions::NONE;
+        }
         let mut start = Start::new(cx, plan)?;
         let expected = plan.explain.as_ref().filter(|_| cx.schema.regions().is_some());
         let expected = expected.map(|_| plan.expected_distance(cx, &parameters)).transpose()?;
         let began = plan.explain.as_ref().map(|_| (cx.session.now(), cx.txn.round_trips()));
-        let deferred = cx.session.deferred.mark();
+        let (deferred, notices) = (cx.session.deferred.mark(), cx.session.notice_count());
         loop {
             start.prepare(cx, &parameters)?;
             let mut execution = Execution::new(cx, start.plan.clone(), parameters)?;
@@ -82,7 +86,7 @@ impl Execution {
                 && cx.txn.isolation() == Isolation::ReadCommitted;
             let unread = start.possible - cx.snapshot.partitions();
             cx.txn.begin_attempt();
-            let outcome = rerunnable(cx, |cx| execution.run_ahead(cx, unread));
+            let outcome = rerunnable(cx, |cx| execution.in_use(cx, |it, cx| it.run_ahead(cx, unread)));
             cx.txn.end_attempt(!matches!(outcome, Ok(None)));
             if outcome?.is_some() {
                 if let Some((explain, began)) = plan.explain.as_ref().zip(began) {
@@ -93,6 +97,7 @@ impl Execution {
                 return Ok(execution);
             }
             cx.session.deferred.rollback_to(&deferred);
+            cx.session.truncate_notices(notices);
             start.undo(cx, &execution.snapshot, unread)?;
             parameters = execution.vars.parameters;
         }
@@ -116,9 +121,21 @@ impl Execution {
         (plan, cursor, held, Machine { cx, snapshot, subplans: &plan.program.subplans, vars, row: &[] })
     }
 
+    /// Lets the stored code that the statement runs see which tables it must not alter.
+    #[inline]
+    fn in_use<T>(&mut self, cx: &mut Context, work: impl FnOnce(&mut Self, &mut Context) -> T) -> T {
+        if !self.plan.runs_code {
+            return work(self, cx);
+        }
+        cx.session.code.plans.push(self.plan.clone());
+        let outcome = work(self, cx);
+        cx.session.code.plans.pop();
+        outcome
+    }
+
     /// Does the work that must precede the first row. The scans may turn out to need the `unread` partitions.
     fn run_ahead(&mut self, cx: &mut Context, unread: Partitions) -> Result<()> {
-        if !self.plan.locked_tables.is_empty() {
+        if !self.plan.locked_tables.is_empty() || self.plan.columns.is_none() {
             batched(cx, |cx| self.hold_rows(cx, |_| true).and_then(|()| self.parts(cx).3.finish_writes()))?;
             return self.parts(cx).3.check_writes();
         }
@@ -166,7 +183,7 @@ impl Execution {
             return self.held.get(self.returned - 1).map(Some);
         }
         let mut row = std::mem::take(&mut self.row);
-        let is_found = self.compute(cx, &mut row)?;
+        let is_found = self.in_use(cx, |it, cx| it.compute(cx, &mut row))?;
         self.row = row;
         Ok(is_found.then_some(&self.row))
     }
@@ -206,7 +223,13 @@ impl Start {
         loop {
             cx.session.attempt = Attempt::default();
             let plan = self.plan.clone();
-            plan.accesses.iter().try_for_each(|&(oid, privilege)| access::require(cx, oid, privilege))?;
+            for &(oid, privilege) in &plan.accesses {
+                let columns = plan.column_accesses.range((oid, privilege, 0)..=(oid, privilege, ColumnId::MAX));
+                access::require_columns(cx, oid, privilege, columns.map(|(.., column)| *column))?;
+            }
+            if !plan.has_current_policies(cx) {
+                bail!(FEATURE_NOT_SUPPORTED, "the role has changed since this statement was bound to its parameters");
+            }
             plan.view_accesses.iter().try_for_each(|&(view, oid, any)| access::require_for_view(cx, view, oid, any))?;
             let Some(source) = plan.source.as_ref().filter(|_| plan.runs()) else { return Ok(()) };
             let partitions = self.lock_tables(cx, parameters)?;
@@ -226,7 +249,8 @@ impl Start {
                 return Ok(());
             }
             cx.check_interrupts()?;
-            (self.plan, is_replanned) = (Plan::prepare(cx, source, &plan.parameters, false)?, true);
+            (self.plan, is_replanned) =
+                (Plan::prepare_with(cx, source, &plan.parameters, false, plan.names.clone())?, true);
             if !self.plan.columns.iter().flatten().map(|it| it.ty).eq(plan.columns.iter().flatten().map(|it| it.ty)) {
                 bail!(FEATURE_NOT_SUPPORTED, "cached plan must not change result type");
             }

@@ -7,19 +7,22 @@ use lc_sql_types::{Body, Interval, Result, Type, TypeKind, Volatility, Zone};
 use super::scan::{Rows, vector};
 use super::{PG_CATALOG, SYSTEM_OWNER};
 use crate::routine::Routine;
-use crate::schema::{Index, IndexKey, Oid};
+use crate::schema::{Index, IndexKey, Oid, Schema};
 
 pub(super) const HEAP: Oid = 2;
 const BTREE: Oid = 403;
 const HASH: Oid = 405;
 pub(super) const TABLESPACE: Oid = 1663;
-const INTERNAL_LANGUAGE: Oid = 12;
+pub(super) const INTERNAL_LANGUAGE: Oid = 12;
+pub(super) const SQL_LANGUAGE: Oid = 14;
+pub(super) const PLPGSQL_LANGUAGE: Oid = 13571;
 
 /// A row of `pg_proc`. Its oid is its position in [`PROCEDURES`], from 1.
 pub(super) struct Procedure {
     pub name: String,
     pub args: &'static [Type],
     pub result: Type,
+    pub extension: Option<&'static str>,
     body: Option<Body>,
     strict: bool,
     volatility: Volatility,
@@ -29,17 +32,31 @@ pub(super) struct Procedure {
 pub(super) static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
     let conversions = Type::BUILT_IN.iter().flat_map(|&ty| {
         let joined = matches!(ty.category(), 'A' | 'B' | 'N' | 'S' | 'X') && ty != Type::NUMERIC
-            || matches!(ty, Type::BYTEA | Type::CHAR | Type::XID | Type::ACLITEM);
+            || matches!(ty, Type::BYTEA | Type::CHAR | Type::XID | Type::XID8 | Type::TID | Type::ACLITEM);
         let name = if matches!(ty, Type::ANYARRAY | Type::ANYENUM) { &ty.name()["any".len()..] } else { ty.name() };
         [("in", ty), ("out", Type::TEXT), ("recv", ty), ("send", Type::BYTEA)].map(|(suffix, result)| {
             let name = [name, suffix].join(if joined { "" } else { "_" });
-            Procedure { name, args: &[], result, body: None, strict: true, volatility: Volatility::Stable }
+            let args: &[Type] = match (suffix, ty) {
+                ("in", Type::ANYARRAY) => &[Type::CSTRING, Type::OID, Type::INT4],
+                ("in", _) => &[Type::CSTRING],
+                _ => &[],
+            };
+            Procedure {
+                name,
+                args,
+                result,
+                extension: ty.extension(),
+                body: None,
+                strict: true,
+                volatility: Volatility::Stable,
+            }
         })
     });
     let functions = lc_sql_types::functions().map(|function| Procedure {
         name: function.signature.name.to_owned(),
         args: &function.signature.args,
         result: function.signature.result,
+        extension: function.extension,
         body: Some(function.body),
         strict: function.strict,
         volatility: function.volatility,
@@ -48,6 +65,7 @@ pub(super) static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
         name: name.to_owned(),
         args: arguments,
         result,
+        extension: None,
         body: None,
         strict,
         volatility,
@@ -56,6 +74,11 @@ pub(super) static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
 });
 
 impl Procedure {
+    /// `None` if the database lacks its extension.
+    pub fn namespace(&self, schema: &Schema) -> Option<Oid> {
+        self.extension.map_or(Some(PG_CATALOG), |name| schema.extension(name).map(|it| it.namespace))
+    }
+
     pub fn is_aggregate(&self) -> bool {
         matches!(self.body, Some(Body::Aggregate(_) | Body::OrderedSet(_)))
     }
@@ -69,6 +92,11 @@ impl Procedure {
     }
 }
 
+/// The functions that a database has, each with its oid and namespace.
+pub(super) fn available(schema: &Schema) -> impl Iterator<Item = (&'static Procedure, Oid, Oid)> {
+    PROCEDURES.iter().zip(1..).filter_map(|(it, oid)| Some((it, oid, it.namespace(schema)?)))
+}
+
 pub(super) fn procedure(oid: Oid) -> Option<&'static Procedure> {
     PROCEDURES.get(oid.checked_sub(1)? as usize)
 }
@@ -78,6 +106,8 @@ fn generic(ty: Type) -> Type {
     match ty {
         _ if ty.is_array() => Type::ANYARRAY,
         _ if ty.kind() == TypeKind::Enum => Type::ANYENUM,
+        _ if ty.is_row() => Type::RECORD,
+        Type::REFCURSOR => Type::TEXT,
         _ => ty,
     }
 }
@@ -88,15 +118,11 @@ pub(super) fn conversion_oids(ty: Type) -> [Oid; 4] {
 }
 
 pub(super) fn procedures(rows: &mut Rows) -> Result<()> {
-    for (procedure, oid) in PROCEDURES.iter().zip(1..) {
+    for (procedure, oid, namespace) in available(&rows.cx.schema) {
         let kind = if procedure.is_aggregate() { "a" } else { "f" };
-        let volatility = match procedure.volatility {
-            Volatility::Immutable => "i",
-            Volatility::Stable => "s",
-            Volatility::Volatile => "v",
-        };
+        let volatility = super::routines::volatility_code(procedure.volatility);
         row! { rows;
-            oid: oid, proname: &*procedure.name, pronamespace: PG_CATALOG, proowner: rows.role(SYSTEM_OWNER),
+            oid: oid, proname: &*procedure.name, pronamespace: namespace, proowner: rows.role(SYSTEM_OWNER),
             prolang: INTERNAL_LANGUAGE, procost: 1.0, prokind: kind, proisstrict: procedure.strict,
             proretset: procedure.returns_set(), provolatile: volatility, proparallel: "u",
             pronargs: procedure.args.len() as i16, prorettype: procedure.result.oid(),
@@ -156,6 +182,7 @@ pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
     let ty = match key.ty {
         Type::VARCHAR => Type::TEXT,
         Type::CIDR => Type::INET,
+        Type::CITEXT => Type::TEXT,
         ty if ty.is_reg() => Type::OID,
         ty => generic(ty),
     };
@@ -193,7 +220,12 @@ pub(super) fn access_methods(rows: &mut Rows) -> Result<()> {
 }
 
 pub(super) fn languages(rows: &mut Rows) -> Result<()> {
-    row! { rows; oid: INTERNAL_LANGUAGE, lanname: "internal", lanowner: rows.role(SYSTEM_OWNER) }
+    for (oid, name) in [(INTERNAL_LANGUAGE, "internal"), (SQL_LANGUAGE, "sql"), (PLPGSQL_LANGUAGE, "plpgsql")] {
+        row! { rows;
+            oid: oid, lanname: name, lanowner: rows.role(SYSTEM_OWNER), lanispl: oid == PLPGSQL_LANGUAGE,
+            lanpltrusted: oid != INTERNAL_LANGUAGE,
+        }
+    }
     Ok(())
 }
 

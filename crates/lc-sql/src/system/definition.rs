@@ -10,8 +10,8 @@ use super::deparse::{self, direction, identifiers, when};
 use super::{names, relations};
 use crate::context::Context;
 use crate::schema::{
-    Action, Column, ColumnId, Constraint, ConstraintKind, Expression, ForeignKey, Index, KeySource, Oid, Relation,
-    Table,
+    Action, Column, ColumnId, Constraint, ConstraintKind, Expression, ForeignKey, Index, KeySource, Object, Oid,
+    Relation, Table,
 };
 
 /// A `pg_node_tree`, which clients only pass to `pg_get_expr`. Here it is the SQL of a row of expressions.
@@ -31,6 +31,9 @@ pub(super) fn default_tree(cx: &Context, column: &Column) -> Result<Option<Strin
 }
 
 pub(super) fn print_tree(cx: &Context, tree: &str, table: Oid, pretty: bool) -> Result<String> {
+    if let Some(printed) = super::members::print_policy(cx, tree, table, pretty) {
+        return printed;
+    }
     let ExprKind::Row(exprs) = parse_expr(tree)?.kind else {
         bail!(INVALID_PARAMETER_VALUE, "input is not an expression")
     };
@@ -60,6 +63,20 @@ fn column_names(table: &Table, ids: &[ColumnId]) -> String {
 
 fn include(table: &Table, index: &Index) -> String {
     if index.include.is_empty() { String::new() } else { format!(" INCLUDE ({})", column_names(table, &index.include)) }
+}
+
+/// For a table or a domain.
+pub(super) fn constraint_with_oid(cx: &Context, oid: Oid, pretty: bool) -> Result<Option<String>> {
+    let Some(Object::Domain(domain)) = cx.schema.owner_of_part(oid).and_then(|owner| cx.schema.object(owner)) else {
+        return cx.schema.constraint(oid).map(|(table, it)| constraint(cx, table, it, pretty)).transpose();
+    };
+    let Some(Constraint { kind: ConstraintKind::Check(check), validated, .. }) =
+        domain.checks.iter().find(|it| it.oid == oid)
+    else {
+        return Ok(None);
+    };
+    let condition = deparse::domain_condition(cx, &parse_expr(&check.sql)?, &domain.value, pretty)?;
+    Ok(Some(format!("CHECK ({condition}){}", when(!validated, " NOT VALID"))))
 }
 
 pub(super) fn constraint(cx: &Context, table: &Table, constraint: &Constraint, pretty: bool) -> Result<String> {

@@ -4,6 +4,7 @@
 //! syntax tree and resolves the overloads again. Where it does not know a type, it adds no casts.
 
 mod call;
+mod conditions;
 mod expr;
 mod query;
 mod source;
@@ -18,6 +19,7 @@ use super::names;
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Column, Oid, Relation, View};
+pub(super) use conditions::{domain_condition, policy_condition, trigger_condition, value_of_type};
 use source::{Scope, column_term};
 
 /// Stands for a line break until the spaces before it are removed. SQL text cannot contain it.
@@ -30,6 +32,8 @@ struct Printer<'a> {
     view: Option<&'a View>,
     /// Leaves out the parentheses that are plainly not needed.
     pretty: bool,
+    /// Outside subqueries, columns are printed without their table.
+    has_bare_columns: bool,
     indent: usize,
     /// The current query's, and those of the queries around it.
     scope: Scope,
@@ -136,7 +140,16 @@ fn shared_type<'a>(terms: impl IntoIterator<Item = &'a Term>) -> Type {
 
 impl<'a> Printer<'a> {
     fn new(cx: &'a Context, view: Option<&'a View>, pretty: bool) -> Self {
-        Printer { cx, view, pretty, indent: 0, scope: Scope::default(), outer: Vec::new(), memory: cx.reserve() }
+        Printer {
+            cx,
+            view,
+            pretty,
+            has_bare_columns: false,
+            indent: 0,
+            scope: Scope::default(),
+            outer: Vec::new(),
+            memory: cx.reserve(),
+        }
     }
 
     /// Begins a line, some columns from the current indentation.

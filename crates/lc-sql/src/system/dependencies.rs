@@ -1,8 +1,11 @@
 //! `pg_depend`, by which `pg_dump` orders its statements.
 
-use lc_sql_types::{Result, TypeKind};
+use lc_sql_types::{Result, Type};
 
-use super::relations::{PG_CLASS, PG_CONSTRAINT, PG_NAMESPACE, PG_TYPE, constraint_columns, default_oid, is_identity};
+use super::relations::{
+    PG_CLASS, PG_CONSTRAINT, PG_EXTENSION, PG_NAMESPACE, PG_POLICY, PG_PROC, PG_TRIGGER, PG_TYPE, catalog_of,
+    constraint_columns, default_oid, is_identity,
+};
 use super::scan::Rows;
 use crate::schema::{ColumnId, ConstraintKind, Expression, Object, Oid, Relation, Table, View};
 
@@ -13,21 +16,37 @@ const PG_REWRITE: Oid = 2618;
 const NORMAL: &str = "n";
 const AUTOMATIC: &str = "a";
 const INTERNAL: &str = "i";
+const OF_EXTENSION: &str = "e";
 
 /// A catalog, an object in it, and a column or 0.
 type Address = (Oid, Oid, ColumnId);
 
 pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
     let header = object.header();
-    let (oid, namespace) = (header.oid, (PG_NAMESPACE, header.namespace, 0));
+    let (oid, own) = (header.oid, (catalog_of(object), header.oid, 0));
     match object {
-        Object::Namespace(_) | Object::Regions(_) => return Ok(()),
-        Object::Enum(_) => {
-            add(rows, (PG_TYPE, oid + 1, 0), (PG_TYPE, oid, 0), INTERNAL)?;
-            return add(rows, (PG_TYPE, oid, 0), namespace, NORMAL);
+        Object::Namespace(_) | Object::Regions(_) | Object::Statistics(_) => return Ok(()),
+        Object::Enum(_) => {}
+        Object::Composite(_) => add(rows, (PG_CLASS, oid, 0), own, INTERNAL)?,
+        Object::Extension(it) => of_extension(rows, own, &it.name)?,
+        Object::Function(function) => {
+            let types = function.types().filter(|it| it.ty.extension().is_some()).map(|it| (PG_TYPE, it.ty.oid(), 0));
+            let needs = function.needs().into_iter().map(|oid| address(rows, oid));
+            Vec::from_iter(needs.chain(types)).into_iter().try_for_each(|on| add(rows, own, on, NORMAL))?
+        }
+        Object::Domain(domain) => {
+            domain.value.expression().into_iter().try_for_each(|it| of_expression(rows, own, it))?;
+            for check in &domain.checks {
+                let ConstraintKind::Check(condition) = &check.kind else { continue };
+                add(rows, (PG_CONSTRAINT, check.oid, 0), own, AUTOMATIC)?;
+                of_expression(rows, (PG_CONSTRAINT, check.oid, 0), condition)?;
+            }
         }
         Object::Table(table) => of_table(rows, table)?,
-        Object::View(view) => of_view(rows, view)?,
+        Object::View(view) => {
+            of_view(rows, (PG_REWRITE, oid, 0), view)?;
+            add(rows, (PG_REWRITE, oid, 0), own, INTERNAL)?
+        }
         Object::Sequence(sequence) => {
             if let Some((table, id)) = sequence.owned_by {
                 let kind = if is_identity(&rows.cx.schema, sequence) { INTERNAL } else { AUTOMATIC };
@@ -35,10 +54,40 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
             }
         }
     }
-    for column in object.columns().iter().filter(|column| column.ty.base().kind() == TypeKind::Enum) {
-        add(rows, (PG_CLASS, oid, column.id), (PG_TYPE, column.ty.oid(), 0), NORMAL)?;
+    for column in object.columns().iter().filter(|it| rows.cx.schema.definition_of(it.declared().named()).is_some()) {
+        let dependent = if matches!(object, Object::Domain(_)) { own } else { (PG_CLASS, oid, column.id) };
+        add(rows, dependent, (PG_TYPE, column.declared().named().oid(), 0), NORMAL)?;
     }
-    add(rows, (PG_CLASS, oid, 0), namespace, NORMAL)
+    if let Some(ty) = object.as_type() {
+        add(rows, (PG_TYPE, ty.array().oid(), 0), (PG_TYPE, oid, 0), INTERNAL)?;
+        if own.0 == PG_CLASS {
+            add(rows, (PG_TYPE, oid, 0), own, INTERNAL)?;
+        }
+    }
+    of_members(rows, object)?;
+    add(rows, own, (PG_NAMESPACE, header.namespace, 0), NORMAL)
+}
+
+fn of_extension(rows: &mut Rows, own: Address, name: &str) -> Result<()> {
+    let functions = super::built_in::available(&rows.cx.schema).filter(|it| it.0.extension == Some(name));
+    let types = Type::BUILT_IN.iter().filter(|ty| ty.extension() == Some(name)).flat_map(|ty| [*ty, ty.array()]);
+    let mut members = functions.map(|it| (PG_PROC, it.1, 0)).chain(types.map(|ty| (PG_TYPE, ty.oid(), 0)));
+    members.try_for_each(|member| add(rows, member, (PG_EXTENSION, own.1, 0), OF_EXTENSION))
+}
+
+fn of_members(rows: &mut Rows, object: &Object) -> Result<()> {
+    let relation = (PG_CLASS, object.header().oid, 0);
+    for trigger in object.triggers() {
+        let own = (PG_TRIGGER, trigger.oid, 0);
+        add(rows, own, relation, AUTOMATIC)?;
+        add(rows, own, (PG_PROC, trigger.function, 0), NORMAL)?;
+        trigger.condition.iter().try_for_each(|it| of_expression(rows, own, it))?;
+    }
+    for policy in object.policies() {
+        add(rows, (PG_POLICY, policy.oid, 0), relation, AUTOMATIC)?;
+        policy.conditions().try_for_each(|view| of_view(rows, (PG_POLICY, policy.oid, 0), view))?;
+    }
+    Ok(())
 }
 
 fn of_table(rows: &mut Rows, table: &Table) -> Result<()> {
@@ -71,13 +120,13 @@ fn of_table(rows: &mut Rows, table: &Table) -> Result<()> {
     Ok(())
 }
 
-fn of_view(rows: &mut Rows, view: &View) -> Result<()> {
-    let (rule, used) = ((PG_REWRITE, view.oid, 0), || view.sources.iter().filter(|source| source.used));
+fn of_view(rows: &mut Rows, rule: Address, view: &View) -> Result<()> {
+    let used = || view.sources.iter().filter(|source| source.used);
     used().try_for_each(|source| add(rows, rule, (PG_CLASS, source.relation, source.id), NORMAL))?;
     for &oid in view.query.objects.iter().filter(|oid| used().all(|source| source.relation != **oid)) {
         add(rows, rule, address(rows, oid), NORMAL)?;
     }
-    add(rows, rule, (PG_CLASS, view.oid, 0), INTERNAL)
+    Ok(())
 }
 
 fn of_expression(rows: &mut Rows, own: Address, expression: &Expression) -> Result<()> {
@@ -92,7 +141,7 @@ fn address(rows: &Rows, oid: Oid) -> Address {
     {
         return (PG_CONSTRAINT, constraint.oid, 0);
     }
-    (if schema.enum_type(oid).is_some() { PG_TYPE } else { PG_CLASS }, oid, 0)
+    (schema.object(oid).map_or(PG_CLASS, catalog_of), oid, 0)
 }
 
 fn add(rows: &mut Rows, dependent: Address, on: Address, kind: &str) -> Result<()> {

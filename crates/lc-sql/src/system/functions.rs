@@ -3,8 +3,11 @@
 use lc_sql_syntax::parse_name;
 use lc_sql_types::{Encoding, Error, Result, SqlState, Type, Value, bail};
 
+use super::information_schema::writable_events;
 use super::scan::{all_relations, array};
-use super::{acl, built_in, cluster, definition, deparse, names, privileges, relations, sizes, table_named, types};
+use super::{
+    acl, built_in, cluster, definition, deparse, members, names, privileges, relations, routines, sizes, table_named,
+};
 use crate::context::Context;
 use crate::routine::Routine;
 use crate::schema::{Object, Oid, Relation};
@@ -26,29 +29,35 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
         Ok(definition::index(cx, oid(args)?, args.get(1).map_or(Ok(0), Value::as_int)?, is_pretty(args))?.into())
     };
     pg_get_constraintdef (OID) | (OID, BOOL) -> TEXT = |cx, args| {
-        let Some((table, constraint)) = cx.schema.constraint(oid(args)?) else { return Ok(Value::Null) };
-        Ok(definition::constraint(cx, table, constraint, is_pretty(args))?.into())
+        Ok(definition::constraint_with_oid(cx, oid(args)?, is_pretty(args))?.into())
     };
     pg_get_viewdef (OID) | (OID, BOOL) | (TEXT) | (TEXT, BOOL) -> TEXT = |cx, args| {
         Ok(deparse::view(cx, relation(cx, &args[0])?.map_or(0, Relation::oid), is_pretty(args))?.into())
     };
     pg_get_ruledef (OID) | (OID, BOOL) -> TEXT = rule_definition;
     pg_get_serial_sequence (TEXT, TEXT) -> TEXT = serial_sequence;
-    pg_get_function_arguments (OID) -> TEXT = function_arguments;
-    pg_get_function_identity_arguments (OID) -> TEXT = function_arguments;
-    pg_get_function_result (OID) -> TEXT = |_, args| {
+    pg_get_function_arguments (OID) -> TEXT = |cx, args| function_arguments(cx, oid(args)?, true);
+    pg_get_function_identity_arguments (OID) -> TEXT = |cx, args| function_arguments(cx, oid(args)?, false);
+    pg_get_function_result (OID) -> TEXT = |cx, args| {
         let procedure = built_in::procedure(oid(args)?);
-        Ok(procedure.map(|it| format!("{}{}", deparse::when(it.returns_set(), "SETOF "), it.result)).into())
+        let built_in = procedure.map(|it| format!("{}{}", deparse::when(it.returns_set(), "SETOF "), it.result));
+        Ok(cx.schema.function(oid(args)?).map_or(built_in, |it| routines::result(cx, it)).into())
     };
+    pg_get_functiondef (OID) -> TEXT = function_definition;
     pg_get_userbyid (OID) -> NAME = |cx, args| {
         let oid = oid(args)?;
         Ok(cluster::role_name(cx, oid).unwrap_or_else(|| format!("unknown (OID={oid})")).into())
     };
-    pg_get_function_sqlbody (OID) -> TEXT = no_such_object;
+    pg_get_function_sqlbody (OID) -> TEXT = |cx, args| {
+        Ok(cx.schema.function(oid(args)?).map_or(Ok(None), |it| routines::sql_body(it))?.into())
+    };
     pg_opfamily_is_visible (OID) -> BOOL = no_such_object;
     pg_get_partkeydef (OID) -> TEXT = no_such_object;
     pg_get_statisticsobjdef_columns (OID) -> TEXT = no_such_object;
-    pg_get_triggerdef (OID) | (OID, BOOL) -> TEXT = no_such_object;
+    pg_get_triggerdef (OID) | (OID, BOOL) -> TEXT = |cx, args| {
+        Ok(members::trigger_definition(cx, oid(args)?, is_pretty(args))?.into())
+    };
+    pg_index_column_has_property (REGCLASS, INT4, TEXT) -> BOOL = index_column_property;
     shobj_description (OID, NAME) -> TEXT = no_such_object;
     obj_description (OID) | (OID, NAME) -> TEXT = |cx, args| {
         comment(cx, &args[0], args.get(1).map(Value::as_str).transpose()?, &Value::Int(0))
@@ -65,10 +74,9 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
         Ok(relation(cx, &args[0])?.map(|relation| names::is_visible(cx, relation)).into())
     };
     pg_type_is_visible (OID) -> BOOL = |cx, args| {
-        let named = types::with_oid(&cx.schema, oid(args)?).map(|ty| cx.schema.enum_type(ty.base().oid()));
-        Ok(named.map(|named| named.is_none_or(|named| names::is_enum_visible(cx, named))).into())
+        Ok(cx.schema.type_with_oid(oid(args)?).map(|ty| names::is_type_visible(cx, ty)).into())
     };
-    pg_function_is_visible (OID) -> BOOL = |_, args| Ok(built_in::procedure(oid(args)?).map(|_| true).into());
+    pg_function_is_visible (OID) -> BOOL = |cx, args| Ok(names::function_name(cx, oid(args)?).map(|it| it.1).into());
     pg_collation_is_visible (OID) -> BOOL = |cx, args| {
         Ok(names::reg_output(cx, Type::REGCOLLATION, oid(args)?)?.map(|_| true).into())
     };
@@ -85,17 +93,33 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     to_regtype (TEXT) -> REGTYPE = |cx, args| find(cx, Type::REGTYPE, args);
 
     acldefault (CHAR, OID) -> [ACLITEM] = acl::default_list;
-    has_table_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+    has_table_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
         privileges::of_table;
-    has_any_column_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
-        privileges::of_column;
-    has_sequence_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+    has_any_column_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
+        privileges::of_any_column;
+    has_column_privilege (TEXT, TEXT, TEXT) | (OID, TEXT, TEXT) | (OID, INT2, TEXT) | (TEXT, INT2, TEXT)
+        | (NAME, TEXT, TEXT, TEXT) | (NAME, OID, TEXT, TEXT) | (NAME, OID, INT2, TEXT)
+        | (OID, OID, TEXT, TEXT) | (OID, OID, INT2, TEXT) -> BOOL = privileges::of_column;
+    has_function_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
+        privileges::of_function;
+    row_security_active (OID) | (TEXT) -> BOOL = |cx, args| {
+        let Some(Relation::Table(table)) = relation(cx, &args[0])? else { return Ok(false.into()) };
+        Ok((!matches!(crate::policy::applicable(cx, table, None), Ok(None))).into())
+    };
+    has_sequence_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
         privileges::of_sequence;
-    has_schema_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+    has_schema_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
         privileges::of_schema;
-    has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT) -> BOOL =
+    has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
         privileges::of_database;
-    pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT) -> BOOL = privileges::has_role;
+    pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, NAME, TEXT) -> BOOL = privileges::has_role;
 
     pg_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
     pg_table_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
@@ -114,6 +138,9 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
         None => bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a sequence", args[0].to_text(Type::REGCLASS, cx)?),
     };
     pg_blocking_pids (INT4) -> [INT4] = blocking_sessions;
+    pg_relation_is_updatable (REGCLASS, BOOL) -> INT4 = |cx, args| {
+        Ok(relation(cx, &args[0])?.map_or(Ok(0), |it| args[1].as_bool().map(|all| writable_events(it, all)))?.into())
+    };
     pg_encoding_to_char (INT4) -> NAME = |_, args| Ok(Encoding::name_of(args[0].as_int()?).unwrap_or_default().into());
     pg_char_to_encoding (NAME) -> INT4 = |_, args| Ok(Encoding::number_of(args[0].as_str()?).unwrap_or(-1).into());
     pg_client_encoding () -> NAME = |cx, _| Ok(cx.session.style().encoding.name().into());
@@ -162,14 +189,44 @@ fn no_such_object(_: &mut Context, _: &[Value]) -> Result<Value> {
 fn format_type(cx: &mut Context, args: &[Value]) -> Result<Value> {
     let Value::Int(oid) = args[0] else { return Ok(Value::Null) };
     let typmod = args[1].non_null().map(Value::as_int).transpose()?.map(|typmod| typmod as i32);
-    Ok(match types::with_oid(&cx.schema, oid as Oid) {
+    Ok(match cx.schema.type_with_oid(oid as Oid) {
         Some(ty) => names::type_name(cx, ty, typmod).into(),
         None => Value::text(if oid == 0 { "-" } else { "???" }),
     })
 }
 
-fn function_arguments(_: &mut Context, args: &[Value]) -> Result<Value> {
-    Ok(built_in::procedure(oid(args)?).map(|procedure| procedure.arguments(", ")).into())
+fn function_arguments(cx: &Context, oid: Oid, with_defaults: bool) -> Result<Value> {
+    match cx.schema.function(oid) {
+        Some(function) => routines::arguments(cx, function, with_defaults).map(Value::from),
+        None => Ok(built_in::procedure(oid).map(|procedure| procedure.arguments(", ")).into()),
+    }
+}
+
+fn function_definition(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    if let Some(function) = cx.schema.function(oid(args)?) {
+        return routines::definition(cx, function).map(Value::from);
+    }
+    let found = built_in::procedure(oid(args)?).and_then(|it| Some((it, it.namespace(&cx.schema)?)));
+    let Some((it, namespace)) = found else { return Ok(Value::Null) };
+    let (name, inputs, set) =
+        (names::qualified(cx, namespace, &it.name), it.arguments(", "), deparse::when(it.returns_set(), "SETOF "));
+    let head = format!("CREATE OR REPLACE FUNCTION {name}({inputs})\n RETURNS {set}{}", it.result);
+    Ok(format!("{head}\n LANGUAGE internal\nAS $function${}$function$\n", it.name).into())
+}
+
+fn index_column_property(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let Some(Relation::Index(_, index)) = relation(cx, &args[0])? else { return Ok(Value::Null) };
+    let Some(key) = index.keys.get((args[1].as_int()? - 1) as usize) else { return Ok(Value::Null) };
+    let holds = match &*args[2].as_str()?.to_ascii_lowercase() {
+        "asc" => !key.descending,
+        "desc" => key.descending,
+        "nulls_first" => key.nulls_first,
+        "nulls_last" => !key.nulls_first,
+        "orderable" | "returnable" | "search_array" | "search_nulls" => true,
+        "distance_orderable" => false,
+        _ => return Ok(Value::Null),
+    };
+    Ok((holds && !index.hash).into())
 }
 
 fn rule_definition(cx: &mut Context, args: &[Value]) -> Result<Value> {

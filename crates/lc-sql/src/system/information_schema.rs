@@ -1,12 +1,14 @@
 //! The views of the SQL standard.
 
-use lc_sql_types::{Collation, Result, Type, TypeKind};
+use lc_sql_syntax::ast::{Event, Expr, ExprKind};
+use lc_sql_syntax::parse_query;
+use lc_sql_types::{Collation, Result, Type};
 
 use super::scan::Rows;
 use super::{built_in, definition, deparse, names, relations, types};
-use crate::schema::{Column, ColumnDefault, ConstraintKind, Relation, Sequence, Table};
+use crate::schema::{Column, ColumnDefault, ConstraintKind, Object, Relation, Sequence, Table};
 
-fn yes_or_no(condition: bool) -> &'static str {
+pub(super) fn yes_or_no(condition: bool) -> &'static str {
     if condition { "YES" } else { "NO" }
 }
 
@@ -17,13 +19,13 @@ pub(super) fn schemata(rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn routines(rows: &mut Rows) -> Result<()> {
-    for (procedure, oid) in built_in::PROCEDURES.iter().zip(1..) {
+pub(super) fn built_in_routines(rows: &mut Rows) -> Result<()> {
+    for (procedure, oid, namespace) in built_in::available(&rows.cx.schema) {
         let result = if procedure.result.category() == 'A' { "ARRAY".to_owned() } else { procedure.result.to_string() };
         row! { rows;
-            specific_catalog: rows.database(), specific_schema: "pg_catalog",
+            specific_catalog: rows.database(), specific_schema: rows.namespace(namespace),
             specific_name: format!("{}_{oid}", procedure.name), routine_catalog: rows.database(),
-            routine_schema: "pg_catalog", routine_name: &*procedure.name,
+            routine_schema: rows.namespace(namespace), routine_name: &*procedure.name,
             routine_type: (!procedure.is_aggregate()).then_some("FUNCTION"), data_type: result,
             routine_body: "EXTERNAL", external_language: "INTERNAL",
         }
@@ -40,18 +42,21 @@ pub(super) fn table(rows: &mut Rows, relation: Relation) -> Result<()> {
     };
     row! { rows;
         table_catalog: rows.database(), table_schema: rows.namespace(relation.namespace()), table_name: relation.name(),
-        table_type: kind, is_insertable_into: yes_or_no(matches!(relation, Relation::Table(_))), is_typed: "NO",
+        table_type: kind, is_insertable_into: yes_or_no(is_writable(relation)), is_typed: "NO",
     }
     Ok(())
 }
 
 pub(super) fn view(rows: &mut Rows, relation: Relation) -> Result<()> {
     let (Relation::View(view), "v") = (relation, relations::kind(relation)) else { return Ok(()) };
+    let writable = yes_or_no(is_writable(relation));
+    let by_trigger = |event| yes_or_no(view.triggers.iter().any(|it| it.for_each_row && it.events.contains(&event)));
     row! { rows;
         table_catalog: rows.database(), table_schema: rows.namespace(view.namespace), table_name: &*view.name,
-        view_definition: deparse::view(rows.cx, view.oid, false)?, check_option: "NONE", is_updatable: "NO",
-        is_insertable_into: "NO", is_trigger_updatable: "NO", is_trigger_deletable: "NO",
-        is_trigger_insertable_into: "NO",
+        view_definition: deparse::view(rows.cx, view.oid, false)?,
+        check_option: view.option("check_option").unwrap_or("none").to_uppercase(), is_updatable: writable,
+        is_insertable_into: writable, is_trigger_updatable: by_trigger(Event::Update),
+        is_trigger_deletable: by_trigger(Event::Delete), is_trigger_insertable_into: by_trigger(Event::Insert),
     }
     Ok(())
 }
@@ -109,9 +114,62 @@ fn measures(ty: Type, typmod: i32) -> Measures {
     }
 }
 
+pub(super) fn data_type(ty: Type) -> String {
+    match ty {
+        ty if ty.element().is_some() => "ARRAY".to_owned(),
+        ty if ty.definition().is_some() || ty.extension().is_some() => "USER-DEFINED".to_owned(),
+        ty => ty.to_string(),
+    }
+}
+
+pub(super) fn domain(rows: &mut Rows, object: &Object) -> Result<()> {
+    let Object::Domain(domain) = object else { return Ok(()) };
+    let (value, size) = (&domain.value, measures(domain.value.ty, domain.value.typmod));
+    let (namespace, name) = types::internal_name(&rows.cx.schema, value.ty);
+    let default =
+        definition::default_tree(rows.cx, value)?.map(|tree| definition::print_tree(rows.cx, &tree, 0, false));
+    row! { rows;
+        domain_catalog: rows.database(), domain_schema: rows.namespace(domain.namespace), domain_name: &*domain.name,
+        data_type: data_type(value.ty), character_maximum_length: size.characters, character_octet_length: size.bytes,
+        numeric_precision: size.precision, numeric_precision_radix: size.radix, numeric_scale: size.scale,
+        datetime_precision: size.second_digits, interval_type: size.interval_fields, domain_default: default.transpose()?,
+        udt_catalog: rows.database(), udt_schema: rows.namespace(namespace), udt_name: name, dtd_identifier: "1",
+    }
+    Ok(())
+}
+
+fn aggregates(expr: &Expr) -> bool {
+    let is_aggregate =
+        |name: &str| built_in::PROCEDURES.iter().any(|it| it.name == name && (it.is_aggregate() || it.returns_set()));
+    matches!(&expr.kind, ExprKind::Call(call) if call.over.is_some() || is_aggregate(&call.name.name))
+        || expr.children().into_iter().any(aggregates)
+}
+
+/// `pg_relation_is_updatable`: 4 for `UPDATE`, 8 for `INSERT` and 16 for `DELETE`.
+pub(super) fn writable_events(relation: Relation, with_triggers: bool) -> i32 {
+    let triggers = if let (Relation::View(view), true) = (relation, with_triggers) { &view.triggers[..] } else { &[] };
+    let has = |event| is_writable(relation) || triggers.iter().any(|it| it.for_each_row && it.events.contains(&event));
+    [(Event::Update, 4), (Event::Insert, 8), (Event::Delete, 16)]
+        .into_iter()
+        .filter(|it| has(it.0))
+        .map(|it| it.1)
+        .sum()
+}
+
+/// Whether statements can change the relation without a trigger.
+fn is_writable(relation: Relation) -> bool {
+    match relation {
+        Relation::View(view) => parse_query(&view.query.sql).is_ok_and(|query| {
+            crate::bind::simple_parts(&query)
+                .is_some_and(|(_, select)| !select.items.iter().any(|it| aggregates(&it.expr)))
+        }),
+        other => matches!(other, Relation::Table(_)),
+    }
+}
+
 pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
     let (Relation::Table(_) | Relation::View(_)) = relation else { return Ok(()) };
-    let cx = rows.cx;
+    let (cx, is_updatable) = (rows.cx, is_writable(relation));
     for column in relations::columns(relation)?.iter() {
         let tree = definition::default_tree(cx, column)?;
         let text = tree.map(|tree| definition::print_tree(cx, &tree, relation.oid(), false)).transpose()?;
@@ -121,23 +179,23 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
             _ => (None, None),
         };
         let option = |get: fn(&Sequence) -> i64| sequence.map(|sequence| get(sequence).to_string());
-        let data_type = match column.ty {
-            ty if ty.element().is_some() => "ARRAY".to_owned(),
-            ty if ty.kind() == TypeKind::Enum => "USER-DEFINED".to_owned(),
-            ty => ty.to_string(),
-        };
+        let domain = column.domain.filter(|ty| !ty.is_array()).map(|ty| types::internal_name(&cx.schema, ty));
+        let not_null = column.not_null
+            || domain.is_some()
+                && column.domain.and_then(|ty| cx.schema.domain(ty)).is_some_and(|it| it.value.not_null);
         let (type_namespace, type_name) = types::internal_name(&cx.schema, column.ty);
         let size = measures(column.ty, column.typmod);
         let collation = Some(column.collation.or(Collation::of_type(column.ty))).filter(|it| *it != Collation::DEFAULT);
         row! { rows;
             table_catalog: rows.database(), table_schema: rows.namespace(relation.namespace()),
             table_name: relation.name(), column_name: &*column.name, ordinal_position: i32::from(column.id),
-            column_default: default, is_nullable: yes_or_no(!column.not_null), data_type: data_type,
+            column_default: default, is_nullable: yes_or_no(!not_null), data_type: data_type(column.ty),
             character_maximum_length: size.characters, character_octet_length: size.bytes,
             numeric_precision: size.precision, numeric_precision_radix: size.radix, numeric_scale: size.scale,
             datetime_precision: size.second_digits, interval_type: size.interval_fields,
             collation_catalog: collation.map(|_| rows.database()), collation_schema: collation.map(|_| "pg_catalog"),
-            collation_name: collation.map(Collation::name),
+            collation_name: collation.map(Collation::name), domain_catalog: domain.as_ref().map(|_| rows.database()),
+            domain_schema: domain.as_ref().and_then(|it| rows.namespace(it.0)), domain_name: domain.map(|it| it.1),
             udt_catalog: rows.database(), udt_schema: rows.namespace(type_namespace), udt_name: type_name,
             dtd_identifier: column.id.to_string(), is_self_referencing: "NO",
             is_identity: yes_or_no(identity.is_some()),
@@ -146,7 +204,7 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
             identity_maximum: option(|it| it.max), identity_minimum: option(|it| it.min),
             identity_cycle: yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
             is_generated: if column.is_generated() { "ALWAYS" } else { "NEVER" }, generation_expression: generation,
-            is_updatable: yes_or_no(matches!(relation, Relation::Table(_))),
+            is_updatable: yes_or_no(is_updatable),
         }
     }
     Ok(())

@@ -4,11 +4,11 @@ use lc_sql_syntax::ast::Name;
 use lc_sql_syntax::{parse_name, parse_type, quote_ident};
 use lc_sql_types::{Collation, Error, Result, Type, bail, error};
 
-use super::built_in::PROCEDURES;
-use super::{NAMESPACES, SYSTEM_OWNER, TABLES, built_in, cluster, table, types};
-use crate::bind::resolve_type;
+use super::{NAMESPACES, SYSTEM_OWNER, TABLES, built_in, cluster, table};
+use crate::bind::resolve_declared;
+use crate::callable::rank_in_path;
 use crate::context::Context;
-use crate::schema::{Enum, Oid, Relation, Schema};
+use crate::schema::{Oid, Relation, Schema};
 
 /// The oid, name and owner of each namespace.
 pub(super) fn namespaces(schema: &Schema) -> impl Iterator<Item = (Oid, &str, &str)> {
@@ -60,9 +60,34 @@ pub(super) fn is_visible(cx: &Context, relation: Relation) -> bool {
     find_relation(cx, None, relation.name()).is_some_and(|found| found.oid() == relation.oid())
 }
 
-pub(super) fn is_enum_visible(cx: &Context, ty: &Enum) -> bool {
-    Type::from_name(&ty.name).is_none()
-        && cx.schema.find_enum(cx.session.search_path(), None, &ty.name).is_some_and(|found| found.oid == ty.oid)
+pub(super) fn is_type_visible(cx: &Context, ty: Type) -> bool {
+    let Some((namespace, name)) = cx.schema.name_of_type(ty) else { return true };
+    namespace == super::PG_CATALOG
+        || Type::from_name(name).is_none_or(|it| it.extension().is_some())
+            && cx.schema.find_type(cx.session.search_path(), None, name) == Some(ty.base())
+}
+
+/// The name of a function, and whether the search path finds it. If not, the name is qualified.
+pub(super) fn function_name(cx: &Context, oid: Oid) -> Option<(String, bool)> {
+    let (namespace, name, is_hidden) = match cx.schema.function(oid) {
+        Some(function) => {
+            let rank = rank_in_path(cx, function.namespace);
+            let mut others =
+                cx.schema.functions_named(&function.name).filter(|it| it.identity() == function.identity());
+            let is_hidden = others.any(|it| rank_in_path(cx, it.namespace).is_some_and(|other| Some(other) < rank));
+            (function.namespace, &*function.name, is_hidden)
+        }
+        None => built_in::procedure(oid).and_then(|it| Some((it.namespace(&cx.schema)?, &*it.name, false)))?,
+    };
+    let is_visible = !is_hidden && rank_in_path(cx, namespace).is_some();
+    Some((if is_visible { quote_ident(name).into() } else { qualified(cx, namespace, name) }, is_visible))
+}
+
+fn function_signature(cx: &Context, oid: Oid) -> Option<String> {
+    let types =
+        cx.schema.function(oid).map(|it| it.identity()).or_else(|| Some(built_in::procedure(oid)?.args.to_vec()))?;
+    let types = Vec::from_iter(types.into_iter().map(|ty| type_name(cx, ty, None)));
+    Some(format!("{}({})", function_name(cx, oid)?.0, types.join(",")))
 }
 
 pub(super) fn qualified(cx: &Context, namespace: Oid, name: &str) -> String {
@@ -80,9 +105,9 @@ pub(super) fn relation_name(cx: &Context, relation: Relation) -> String {
 
 /// `format_type`. With a modifier of -1, a `bpchar` is not called `character`, which would mean `character(1)`.
 pub(super) fn type_name(cx: &Context, ty: Type, typmod: Option<i32>) -> String {
-    let base = match (cx.schema.enum_type(ty.base().oid()), typmod) {
-        (Some(named), _) if is_enum_visible(cx, named) => quote_ident(&named.name).into(),
-        (Some(named), _) => qualified(cx, named.namespace, &named.name),
+    let base = match (cx.schema.name_of_type(ty), typmod) {
+        (Some((_, name)), _) if is_type_visible(cx, ty) => quote_ident(name).into(),
+        (Some((namespace, name)), _) => qualified(cx, namespace, name),
         (None, Some(typmod @ 0..)) => ty.base().format(typmod),
         (None, Some(_)) if ty.base() == Type::BPCHAR => ty.name().to_owned(),
         (None, _) => ty.base().to_string(),
@@ -111,13 +136,13 @@ pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
             let found = Collation::all().find(|collation| is_built_in(&name, collation.name()));
             found.map(Collation::oid).ok_or_else(|| error!(UNDEFINED_OBJECT, "collation {name} does not exist"))
         }
-        Type::REGPROC => procedure_oid(text, None),
+        Type::REGPROC => procedure_oid(cx, text, None),
         Type::REGPROCEDURE => {
             let Some((name, args)) = text.trim_end().strip_suffix(')').and_then(|text| text.split_once('(')) else {
                 bail!(INVALID_TEXT_REPRESENTATION, "expected argument types in parentheses");
             };
             let args = args.trim().split_terminator(',').map(|arg| type_named(cx, arg));
-            procedure_oid(name, Some(args.collect::<Result<_>>()?))
+            procedure_oid(cx, name, Some(args.collect::<Result<_>>()?))
         }
         _ => Err(Error::unsupported(format_args!("a name as input of {ty}"))),
     }
@@ -128,20 +153,25 @@ fn is_built_in(name: &Name, wanted: &str) -> bool {
 }
 
 fn type_named(cx: &Context, text: &str) -> Result<Type> {
-    parse_type(text).and_then(|name| resolve_type(cx, &name)).map(|(ty, _)| ty).map_err(|mut error| {
+    parse_type(text).and_then(|name| resolve_declared(cx, &name)).map(|it| it.named()).map_err(|mut error| {
         // The position is in the string, not in the statement.
         error.position = None;
         error
     })
 }
 
-fn procedure_oid(text: &str, args: Option<Vec<Type>>) -> Result<Oid> {
+fn procedure_oid(cx: &Context, text: &str, args: Option<Vec<Type>>) -> Result<Oid> {
     let name = parse_name(text)?;
-    let mut found = PROCEDURES.iter().zip(1..).filter(|(procedure, _)| {
-        is_built_in(&name, &procedure.name) && args.as_ref().is_none_or(|args| args == procedure.args)
-    });
+    let built_in = built_in::available(&cx.schema).filter(|it| it.0.name == name.name);
+    let stored = cx.schema.functions_named(&name.name).map(|it| (it.identity(), it.oid, it.namespace));
+    let fits = |(types, oid, namespace): &(Vec<Type>, Oid, Oid)| {
+        let is_named = |written: &str| namespace_name(&cx.schema, *namespace) == Some(written);
+        args.as_ref().is_none_or(|args| args == types)
+            && name.schema.as_deref().map_or_else(|| function_name(cx, *oid).is_some_and(|it| it.1), is_named)
+    };
+    let mut found = built_in.map(|(it, oid, namespace)| (it.args.to_vec(), oid, namespace)).chain(stored).filter(fits);
     match (found.next(), found.next()) {
-        (Some((_, oid)), None) => Ok(oid),
+        (Some((_, oid, _)), None) => Ok(oid),
         (None, _) => bail!(UNDEFINED_FUNCTION, "function \"{text}\" does not exist"),
         _ => bail!(AMBIGUOUS_FUNCTION, "more than one function named \"{text}\""),
     }
@@ -152,14 +182,14 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
     let quoted = |name: &str| quote_ident(name).into_owned();
     Ok(match ty {
         Type::REGCLASS => relation(&cx.schema, oid).map(|relation| relation_name(cx, relation)),
-        Type::REGTYPE => types::with_oid(&cx.schema, oid).map(|ty| type_name(cx, ty, None)),
+        Type::REGTYPE => cx.schema.type_with_oid(oid).map(|ty| type_name(cx, ty, None)),
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
         Type::REGCOLLATION => {
             Collation::all().find(|collation| collation.oid() == oid).map(|collation| quoted(collation.name()))
         }
-        Type::REGPROC => built_in::procedure(oid).map(|procedure| quoted(&procedure.name)),
-        Type::REGPROCEDURE => built_in::procedure(oid).map(|it| format!("{}({})", quoted(&it.name), it.arguments(","))),
+        Type::REGPROC => function_name(cx, oid).map(|it| it.0),
+        Type::REGPROCEDURE => function_signature(cx, oid),
         _ => None,
     })
 }

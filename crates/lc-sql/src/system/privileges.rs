@@ -6,7 +6,7 @@ use lc_sql_types::{Result, Value, bail};
 use super::acl::{defaults, item};
 use super::scan::{Rows, array};
 use super::{SYSTEM_OWNER, cluster, functions, names};
-use crate::access::{OWNER_ROLE, held_by};
+use crate::access::{self, OWNER_ROLE, held_by};
 use crate::context::Context;
 use crate::schema::{Header, Object, Oid};
 
@@ -29,8 +29,39 @@ pub(super) fn of_table(cx: &mut Context, args: &[Value]) -> Result<Value> {
     of_relation(cx, args, OF_TABLE)
 }
 
+pub(super) fn of_any_column(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let oid = functions::relation(cx, &args[args.len() - 2])?.map(|it| it.oid());
+    test(cx, args, &OF_TABLE[..4], |role| {
+        let (oid, columns) = (oid?, cx.schema.object(oid?).into_iter().flat_map(Object::columns));
+        Some(columns.fold(held_by(cx, role, oid), |all, it| all | access::of_column(cx, Some(role), oid, it.id)))
+    })
+}
+
 pub(super) fn of_column(cx: &mut Context, args: &[Value]) -> Result<Value> {
-    of_relation(cx, args, &OF_TABLE[..4])
+    let (mut args, mut found) = (args.to_vec(), None);
+    let wanted = args.remove(args.len() - 2);
+    if let Some(relation) = functions::relation(cx, &args[args.len() - 2])? {
+        let columns = super::relations::columns(relation)?;
+        let id = match &wanted {
+            Value::Int(id) => columns.iter().map(|it| it.id).find(|it| i64::from(*it) == *id),
+            name => Some(columns[crate::ddl::find_column(relation.name(), &columns, name.as_str()?)?].id),
+        };
+        found = id.map(|id| (relation.oid(), id));
+    }
+    test(cx, &args, &OF_TABLE[..4], |role| {
+        found.map(|(oid, id)| held_by(cx, role, oid) | access::of_column(cx, Some(role), oid, id))
+    })
+}
+
+pub(super) fn of_function(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let oid = match &args[args.len() - 2] {
+        Value::Int(oid) => *oid as Oid,
+        name => names::reg_input(cx, lc_sql_types::Type::REGPROCEDURE, name.as_str()?)?,
+    };
+    test(cx, args, &[("EXECUTE", Privileges::USAGE)], |role| match cx.schema.function(oid) {
+        Some(function) if !function.is_public => Some(held_by(cx, role, oid)),
+        _ => names::function_name(cx, oid).map(|_| Privileges::USAGE),
+    })
 }
 
 pub(super) fn of_sequence(cx: &mut Context, args: &[Value]) -> Result<Value> {
@@ -80,7 +111,11 @@ pub(super) fn has_role(cx: &mut Context, args: &[Value]) -> Result<Value> {
 
 /// The arguments are an optional role, an object, and privileges of which one suffices. A missing object gives NULL.
 fn test(cx: &Context, args: &[Value], known: &Names, held: impl FnOnce(&str) -> Option<Privileges>) -> Result<Value> {
-    let role = if let [role, _, _] = args { role.as_str()? } else { cx.session.role() };
+    let role = &*match args {
+        [Value::Int(oid), _, _] => cluster::role_name(cx, *oid as Oid).unwrap_or_else(|| "public".to_owned()),
+        [role, _, _] => role.as_str()?.to_owned(),
+        _ => cx.session.role().to_owned(),
+    };
     if role != "public" && role != cx.session.role() {
         names::role_oid(cx, role)?;
     }
@@ -112,6 +147,10 @@ fn roles_of(cx: &Context, member: &str) -> Vec<String> {
 
 /// The grants on an object to the roles that the user may know of.
 fn grants(cx: &Context, object: &Header) -> Vec<(String, Privileges)> {
+    grants_with_id(cx, object, object.grant_id)
+}
+
+fn grants_with_id(cx: &Context, object: &Header, id: u64) -> Vec<(String, Privileges)> {
     let Some(access) = cx.session.access() else { return Vec::new() };
     let (directory, user) = (access.directory(), cx.session.role());
     let database = Grants::database(&cx.session.database.name, cx.session.database.oid);
@@ -121,17 +160,18 @@ fn grants(cx: &Context, object: &Header) -> Vec<(String, Privileges)> {
             || cx.session.owns(object)
             || roles_of(cx, user).iter().any(|it| it == role)
     };
-    let all = directory.grantees().map(|(role, grants)| (role, grants.on(&database, object.grant_id)));
+    let all = directory.grantees().map(|(role, grants)| (role, grants.on(&database, id)));
     all.filter(|(role, it)| *it != Privileges::NONE && is_visible(role))
         .map(|(role, it)| (role.to_owned(), it))
         .collect()
 }
 
-/// `relacl` or `nspacl`. It begins with PostgreSQL's defaults, because `pg_dump` prints the difference from them.
+/// `relacl`, `proacl` or `nspacl`. It begins with PostgreSQL's defaults, because `pg_dump` prints the difference from them.
 pub(super) fn acl(cx: &Context, oid: Oid) -> Value {
     let Some(object) = cx.schema.object(oid) else { return Value::Null };
     let (header, mut grants) = (object.header(), grants(cx, object.header()));
-    if grants.is_empty() && header.grant_id != Securable::PUBLIC {
+    let is_private = matches!(object, Object::Function(it) if !it.is_public);
+    if grants.is_empty() && header.grant_id != Securable::PUBLIC && !is_private {
         return Value::Null;
     }
     let kind = match object {
@@ -139,7 +179,12 @@ pub(super) fn acl(cx: &Context, oid: Oid) -> Value {
         Object::Sequence(_) => "s",
         _ => "r",
     };
-    let owner = Some(cx.session.owner_of(header)).filter(|it| names::role_oid(cx, it).is_ok()).unwrap_or(OWNER_ROLE);
+    let owner = shown_owner(cx, header);
+    if let Object::Function(function) = object {
+        let others = grants.iter().map(|it| &*it.0).filter(|role| *role != owner);
+        let roles = function.is_public.then_some("").into_iter().chain([owner]).chain(others);
+        return array(roles.filter_map(|role| item(role, "X", owner)));
+    }
     // Loaded from a dump, the view would have all rights of the database, and its readers with it.
     if matches!(object, Object::View(_)) && header.has_own_rights() && owner == OWNER_ROLE {
         return Value::Null;
@@ -151,6 +196,18 @@ pub(super) fn acl(cx: &Context, oid: Oid) -> Value {
     let others = grants.iter().filter(|it| it.0 != owner);
     let others = others.filter_map(|(role, it)| item(role, &it.to_string(), owner));
     array(defaults(kind, owner).into_iter().flatten().chain(others))
+}
+
+fn shown_owner<'a>(cx: &Context, object: &'a Header) -> &'a str {
+    Some(cx.session.owner_of(object)).filter(|it| names::role_oid(cx, it).is_ok()).unwrap_or(OWNER_ROLE)
+}
+
+/// `attacl`.
+pub(super) fn column_acl(cx: &Context, relation: Oid, column: crate::schema::ColumnId) -> Value {
+    let Some(header) = cx.schema.object(relation).map(Object::header) else { return Value::Null };
+    let grants = grants_with_id(cx, header, access::column_grant_id(header, column));
+    let items = grants.iter().filter_map(|(role, it)| item(role, &it.to_string(), shown_owner(cx, header)));
+    (!grants.is_empty()).then(|| array(items)).into()
 }
 
 pub(super) fn members(rows: &mut Rows) -> Result<()> {
@@ -165,13 +222,16 @@ pub(super) fn members(rows: &mut Rows) -> Result<()> {
 pub(super) fn table_privileges(rows: &mut Rows) -> Result<()> {
     let cx = rows.cx;
     for table in cx.schema.objects().filter(|it| matches!(it, Object::Table(_) | Object::View(_))).map(Object::header) {
-        for (role, granted) in grants(cx, table) {
+        let (owner, mut all) = (shown_owner(cx, table), grants(cx, table));
+        all.retain(|it| it.0 != owner);
+        all.extend(cx.session.owns(table).then(|| (owner.to_owned(), Privileges::ALL)));
+        for (role, granted) in all {
             let role = if role == PUBLIC_ROLE { "PUBLIC" } else { &role };
             for (name, _) in OF_TABLE.iter().filter(|it| granted.intersects(it.1)) {
                 row! { rows;
                     grantor: &*table.owner, grantee: role, table_catalog: rows.database(),
                     table_schema: rows.namespace(table.namespace), table_name: &*table.name, privilege_type: *name,
-                    is_grantable: "NO", with_hierarchy: if *name == "SELECT" { "YES" } else { "NO" },
+                    is_grantable: if role == owner { "YES" } else { "NO" }, with_hierarchy: if *name == "SELECT" { "YES" } else { "NO" },
                 }
             }
         }
@@ -184,7 +244,9 @@ pub(super) fn default_privileges(rows: &mut Rows) -> Result<()> {
     {
         // The list for all schemas replaces PostgreSQL's defaults, and that for one schema adds to them.
         let built_in = if namespace == 0 { defaults(&kind.to_lowercase().to_string(), &owner)? } else { Vec::new() };
-        let granted = grants.iter().filter_map(|(role, privileges)| item(role, &privileges.to_string(), &owner));
+        let granted = grants.iter().filter_map(|(role, privileges)| {
+            item(role, &if kind == 'f' { "X".to_owned() } else { privileges.to_string() }, &owner)
+        });
         row! { rows;
             oid: oid, defaclrole: rows.role(&owner), defaclnamespace: namespace, defaclobjtype: kind.to_string(),
             defaclacl: array(built_in.into_iter().chain(granted)),

@@ -50,7 +50,7 @@ pub(super) fn table(rows: &mut Rows, relation: Relation) -> Result<()> {
         Relation::Table(table) => ("table", Some(table)),
         Relation::View(view) if view.oid >= FIRST_USER_OID => ("view", None),
         Relation::Sequence(_) => ("sequence", None),
-        Relation::View(_) | Relation::Index(..) => return Ok(()),
+        Relation::View(_) | Relation::Index(..) | Relation::Composite(_) => return Ok(()),
     };
     let placed = rows.cx.schema.regions().zip(table);
     let homes = placed.map(|(own, table)| BTreeSet::from_iter(table.partitions.iter().map(|it| own.home_of(it))));

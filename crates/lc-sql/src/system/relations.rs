@@ -16,6 +16,11 @@ use crate::schema::{
 };
 
 pub(super) const PG_TYPE: Oid = 1247;
+pub(super) const PG_PROC: Oid = 1255;
+pub(super) const PG_TRIGGER: Oid = 2620;
+pub(super) const PG_POLICY: Oid = 3256;
+pub(super) const PG_EXTENSION: Oid = 3079;
+const PG_STATISTIC_EXT: Oid = 3381;
 pub(super) const PG_CLASS: Oid = 1259;
 pub(super) const PG_CONSTRAINT: Oid = 2606;
 pub(super) const PG_NAMESPACE: Oid = 2615;
@@ -31,6 +36,7 @@ pub(super) fn kind(relation: Relation) -> &'static str {
         Relation::View(_) => "v",
         Relation::Sequence(_) => "S",
         Relation::Index(..) => "i",
+        Relation::Composite(_) => "c",
     }
 }
 
@@ -38,7 +44,7 @@ pub(super) fn storage(relation: Relation) -> Option<StorageId> {
     match relation {
         Relation::Table(table) => Some(table.storage),
         Relation::Index(_, index) => Some(index.storage),
-        Relation::View(_) | Relation::Sequence(_) => None,
+        Relation::View(_) | Relation::Sequence(_) | Relation::Composite(_) => None,
     }
 }
 
@@ -48,7 +54,8 @@ pub(super) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
 
 /// PostgreSQL implements foreign keys as triggers, and psql looks for them only in tables that have triggers.
 fn has_triggers(schema: &Schema, table: &Table) -> bool {
-    table.constraints.iter().any(|it| it.deferrable || matches!(it.kind, ConstraintKind::ForeignKey(_)))
+    !table.triggers.is_empty()
+        || table.constraints.iter().any(|it| it.deferrable || matches!(it.kind, ConstraintKind::ForeignKey(_)))
         || schema.references_to(table.oid).next().is_some()
 }
 
@@ -59,6 +66,7 @@ pub(super) fn columns(relation: Relation<'_>) -> Result<Cow<'_, [Column]>> {
     Ok(match relation {
         Relation::Table(table) => Cow::from(&table.columns),
         Relation::View(view) => Cow::from(&view.columns),
+        Relation::Composite(it) => Cow::from(&it.columns),
         Relation::Index(table, index) => index_columns(table, index)?.into(),
         Relation::Sequence(_) => {
             let columns = SEQUENCE_COLUMNS.into_iter().zip(1..);
@@ -120,7 +128,8 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         Relation::Index(_, index) => {
             (None, built_in::access_method(index), index_column_ids(index).count(), &index.options)
         }
-        Relation::View(view) => (None, 0, view.columns.len(), &[]),
+        Relation::View(view) => (None, 0, view.columns.len(), &view.options),
+        Relation::Composite(it) => (None, 0, it.columns.len(), &[]),
         Relation::Sequence(_) => (None, 0, SEQUENCE_COLUMNS.len(), &[]),
     };
     let count = table.map(|table| sizes::row_count(rows.cx, table)).transpose()?;
@@ -128,13 +137,17 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         table.iter().flat_map(|table| &table.constraints).filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
     row! { rows;
         oid: relation.oid(), relname: relation.name(), relnamespace: relation.namespace(),
+        reltype: schema.object(relation.oid()).and_then(Object::as_type).map_or(0, Type::oid),
         relowner: rows.owner(rows.cx.session.owner_of(relation.header())), relam: method,
         relfilenode: storage(relation).map_or(0, |storage| storage.0 as Oid),
         reltuples: count.map_or(-1.0, |count| f64::from(count as f32)),
         relhasindex: table.is_some_and(|table| !table.indexes.is_empty()),
         relpersistence: if is_temporary(schema, relation.namespace()) { "t" } else { "p" },
         relkind: kind, relnatts: width as i16, relchecks: checks.count() as i16, relhasrules: kind == "v",
-        relhastriggers: table.is_some_and(|table| has_triggers(schema, table)), relispopulated: true,
+        relhastriggers: table.is_some_and(|table| has_triggers(schema, table))
+            || matches!(relation, Relation::View(view) if !view.triggers.is_empty()),
+        relrowsecurity: table.is_some_and(|table| table.security.is_enabled),
+        relforcerowsecurity: table.is_some_and(|table| table.security.is_forced), relispopulated: true,
         relreplident: table.map_or("n", |_| "d"), relacl: privileges::acl(rows.cx, relation.oid()),
         reloptions: (!options.is_empty()).then(|| array(options.iter().map(String::as_str))),
     }
@@ -143,7 +156,8 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
 
 pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
     let columns = columns(relation)?;
-    let last = if let Relation::Table(table) = relation { table.last_column } else { columns.len() as ColumnId };
+    let last =
+        if let Relation::Table(table) = relation { table.last_column } else { columns.last().map_or(0, |it| it.id) };
     let mut columns = columns.iter().peekable();
     for id in 1..=last {
         let Some(column) = columns.next_if(|column| column.id == id) else {
@@ -154,19 +168,20 @@ pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
             }
             continue;
         };
-        let (by_value, alignment, storage) = types::layout(column.ty);
+        let ((by_value, alignment, storage), declared) = (types::layout(column.ty), column.declared());
         let identity = match column.default {
             ColumnDefault::Identity { always: true, .. } => "a",
             ColumnDefault::Identity { always: false, .. } => "d",
             _ => "",
         };
         row! { rows;
-            attrelid: relation.oid(), attname: &*column.name, atttypid: column.ty.oid(), attstattarget: -1,
+            attrelid: relation.oid(), attname: &*column.name, atttypid: declared.named().oid(), attstattarget: -1,
             attlen: column.ty.length(), attnum: i32::from(id), attndims: i32::from(column.ty.is_array()),
-            attcacheoff: -1, atttypmod: column.typmod, attbyval: by_value, attalign: alignment, attstorage: storage,
+            attcacheoff: -1, atttypmod: declared.named_typmod(), attbyval: by_value, attalign: alignment, attstorage: storage,
             attnotnull: column.not_null, atthasdef: column.expression().is_some(), attidentity: identity,
             attgenerated: if column.is_generated() { "s" } else { "" }, attislocal: true,
             attcollation: types::collation(column.ty, column.collation),
+            attacl: privileges::column_acl(rows.cx, relation.oid(), column.id),
         }
     }
     Ok(())
@@ -214,7 +229,12 @@ pub(super) fn index(rows: &mut Rows, table: &Table) -> Result<()> {
     Ok(())
 }
 
-pub(super) fn constraints(rows: &mut Rows, table: &Table) -> Result<()> {
+pub(super) fn constraints(rows: &mut Rows, object: &Object) -> Result<()> {
+    let table = match object {
+        Object::Table(table) => table,
+        Object::Domain(domain) => return types::checks(rows, domain),
+        _ => return Ok(()),
+    };
     let numbers = |ids: &[ColumnId]| (!ids.is_empty()).then(|| array(ids.iter().map(|&id| i32::from(id))));
     for constraint in &table.constraints {
         let (kind, index, foreign, check) = match &constraint.kind {
@@ -256,6 +276,18 @@ pub(super) fn rule(rows: &mut Rows, relation: Relation) -> Result<()> {
     Ok(())
 }
 
+/// The catalog that has an object's own row.
+pub(super) fn catalog_of(object: &Object) -> Oid {
+    match object {
+        Object::Namespace(_) => PG_NAMESPACE,
+        Object::Enum(_) | Object::Domain(_) | Object::Composite(_) => PG_TYPE,
+        Object::Function(_) => PG_PROC,
+        Object::Extension(_) => PG_EXTENSION,
+        Object::Statistics(_) => PG_STATISTIC_EXT,
+        Object::Table(_) | Object::View(_) | Object::Sequence(_) | Object::Regions(_) => PG_CLASS,
+    }
+}
+
 pub(super) fn comments(rows: &mut Rows, object: &Object) -> Result<()> {
     let mut add = |oid: Oid, class: Oid, column: ColumnId, comment: &Option<String>| {
         if let Some(text) = comment {
@@ -263,17 +295,15 @@ pub(super) fn comments(rows: &mut Rows, object: &Object) -> Result<()> {
         }
         Ok(())
     };
-    let class = match object {
-        Object::Namespace(_) => PG_NAMESPACE,
-        Object::Enum(_) => PG_TYPE,
-        _ => PG_CLASS,
-    };
+    let class = catalog_of(object);
     if let Object::Table(table) = object {
         table.indexes.iter().try_for_each(|index| add(index.oid, PG_CLASS, 0, &index.comment))?;
-        table.constraints.iter().try_for_each(|it| add(it.oid, PG_CONSTRAINT, 0, &it.comment))?;
     }
+    object.constraints().iter().try_for_each(|it| add(it.oid, PG_CONSTRAINT, 0, &it.comment))?;
+    object.triggers().iter().try_for_each(|it| add(it.oid, PG_TRIGGER, 0, &it.comment))?;
+    object.policies().iter().try_for_each(|it| add(it.oid, PG_POLICY, 0, &it.comment))?;
     add(object.header().oid, class, 0, &object.header().comment)?;
-    object.columns().iter().try_for_each(|column| add(object.header().oid, class, column.id, &column.comment))
+    object.columns().iter().try_for_each(|column| add(object.header().oid, PG_CLASS, column.id, &column.comment))
 }
 
 pub(super) fn table_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
@@ -282,7 +312,8 @@ pub(super) fn table_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
         row! { rows;
             schemaname: rows.namespace(header.namespace), tablename: &*header.name, tableowner: rows.cx.session.owner_of(header),
             hasindexes: table.is_some_and(|table| !table.indexes.is_empty()), hasrules: false,
-            hastriggers: table.is_some_and(|table| has_triggers(&rows.cx.schema, table)), rowsecurity: false,
+            hastriggers: table.is_some_and(|table| has_triggers(&rows.cx.schema, table)),
+            rowsecurity: table.is_some_and(|table| table.security.is_enabled),
         }
     }
     Ok(())
@@ -323,14 +354,6 @@ pub(super) fn sequence_summary(rows: &mut Rows, relation: Relation) -> Result<()
         data_type: sequence.ty.oid(), start_value: sequence.start, min_value: sequence.min, max_value: sequence.max,
         increment_by: sequence.increment, cycle: sequence.cycle, cache_size: sequence.cache,
         last_value: last_value(rows.cx, sequence)?,
-    }
-    Ok(())
-}
-
-pub(super) fn statistics(rows: &mut Rows, table: &Table) -> Result<()> {
-    row! { rows;
-        relid: table.oid, schemaname: rows.namespace(table.namespace), relname: &*table.name,
-        n_live_tup: sizes::row_count(rows.cx, table)?, n_dead_tup: 0,
     }
     Ok(())
 }

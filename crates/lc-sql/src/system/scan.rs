@@ -21,7 +21,7 @@ pub(super) enum Source {
     Objects(fn(&mut Rows, &Object) -> Result<()>, Keys),
     Types(fn(&mut Rows, Type) -> Result<()>, Keys),
     Other(fn(&mut Rows) -> Result<()>),
-    /// The catalog of a kind of object that cannot be created, such as triggers.
+    /// The catalog of a kind of object that cannot be created, such as publications.
     Empty,
 }
 
@@ -34,7 +34,7 @@ pub(super) enum Key {
     Name,
     /// The oid of an object, or of one of its indexes or constraints.
     Part,
-    /// Like `Part`, or the oid of an array type or a default.
+    /// Like `Part`, or the oid of an array type, a default or a member of an extension.
     Dependent,
     /// The oid of the table that a foreign key refers to.
     Referenced,
@@ -129,7 +129,7 @@ impl SystemTable {
                 _ => Ok(()),
             }),
             Source::Objects(make, _) => objects().try_for_each(|object| make(&mut rows, object)),
-            Source::Types(make, _) => select(&oids, |oid| types::with_oid(schema, oid), types::all(schema))
+            Source::Types(make, _) => select(&oids, |oid| schema.type_with_oid(oid), types::all(schema))
                 .try_for_each(|ty| make(&mut rows, ty)),
             Source::Other(make) => make(&mut rows),
             Source::Empty => Ok(()),
@@ -153,12 +153,10 @@ fn candidates(schema: &Schema, key: Key, value: &Value) -> Option<BTreeSet<Oid>>
     Some(match key {
         _ if value.is_null() => BTreeSet::new(),
         Key::Oid => [oid].into(),
-        Key::Part => {
-            let table = schema.constraint(oid).map(|(table, _)| table.oid);
-            [table.or_else(|| Some(schema.relation(oid)?.header().oid)).unwrap_or(oid)].into()
-        }
+        Key::Part => [schema.owner_of_part(oid).unwrap_or(oid)].into(),
         Key::Dependent => {
-            let others = relations::tables_of_default(schema, oid).chain(oid.checked_sub(1));
+            let extensions = super::EXTENSIONS.iter().filter_map(|it| schema.extension(it.0)).map(|it| it.oid);
+            let others = relations::tables_of_default(schema, oid).chain(Type::definitions_of(oid)).chain(extensions);
             candidates(schema, Key::Part, value)?.into_iter().chain(others).collect()
         }
         Key::Referenced if oid == 0 => return None,
@@ -177,7 +175,8 @@ pub(super) fn all_relations(schema: &Schema) -> impl Iterator<Item = Relation<'_
             Object::Table(table) => (Some(Relation::Table(table)), Some(table)),
             Object::View(view) => (Some(Relation::View(view)), None),
             Object::Sequence(sequence) => (Some(Relation::Sequence(sequence)), None),
-            Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) => (None, None),
+            Object::Composite(it) => (Some(Relation::Composite(it)), None),
+            _ => (None, None),
         };
         let indexes =
             table.into_iter().flat_map(|table| table.indexes.iter().map(|index| Relation::Index(table, index)));

@@ -22,7 +22,7 @@ pub(super) fn bytes<'a>(cx: &Context, relations: impl IntoIterator<Item = Relati
     let maps = relations.into_iter().filter_map(|relation| match relation {
         Relation::Table(table) => Some(readable_maps(cx, table, table.storage)),
         Relation::Index(table, index) => Some(readable_maps(cx, table, index.storage)),
-        Relation::View(_) | Relation::Sequence(_) => None,
+        Relation::View(_) | Relation::Sequence(_) | Relation::Composite(_) => None,
     });
     maps.flatten().map(|map| map_bytes(cx, map)).sum()
 }

@@ -3,24 +3,19 @@
 use lc_sql_types::{Cast, Coercion, Collation, EnumLabel, Result, Type, TypeKind};
 
 use super::scan::Rows;
-use super::{PG_CATALOG, SYSTEM_OWNER, built_in};
-use crate::schema::{Object, Oid, Schema};
+use super::{PG_CATALOG, SYSTEM_OWNER, built_in, definition};
+use crate::schema::{ConstraintKind, Domain, Object, Oid, Schema};
 
 pub(super) fn all(schema: &Schema) -> impl Iterator<Item = Type> {
-    let enums = schema.objects().filter(|object| matches!(object, Object::Enum(_)));
-    let bases = Type::BUILT_IN.iter().copied().chain(enums.map(|object| Type::enumeration(object.header().oid)));
+    let built_in =
+        Type::BUILT_IN.iter().copied().filter(|ty| ty.extension().is_none_or(|it| schema.extension(it).is_some()));
+    let bases = built_in.chain(schema.objects().filter_map(Object::as_type));
     bases.flat_map(|ty| [ty, ty.array()]).filter(|ty| ty.oid() != 0)
-}
-
-pub(super) fn with_oid(schema: &Schema, oid: Oid) -> Option<Type> {
-    let enumeration = |oid| schema.enum_type(oid).map(|_| Type::enumeration(oid));
-    Type::from_oid(oid).or_else(|| enumeration(oid)).or_else(|| Some(enumeration(oid.checked_sub(1)?)?.array()))
 }
 
 /// `typnamespace` and `typname`.
 pub(super) fn internal_name(schema: &Schema, ty: Type) -> (Oid, String) {
-    let named = schema.enum_type(ty.base().oid());
-    let (namespace, name) = named.map_or((PG_CATALOG, ty.name()), |named| (named.namespace, &named.name));
+    let (namespace, name) = schema.name_of_type(ty).unwrap_or((PG_CATALOG, ty.name()));
     (namespace, if ty.is_array() { format!("_{name}") } else { name.to_owned() })
 }
 
@@ -34,10 +29,10 @@ pub(super) fn collation(ty: Type, declared: Collation) -> Oid {
 pub(super) fn layout(ty: Type) -> (bool, &'static str, &'static str) {
     let alignment = match ty.base() {
         Type::INTERVAL | Type::TIMETZ | Type::RECORD | Type::ANYARRAY | Type::ANYCOMPATIBLEARRAY => "d",
-        base if base.length() == 8 => "d",
+        base if base.length() == 8 || base.is_row() => "d",
         _ if ty.is_array() => "i",
-        Type::BOOL | Type::CHAR | Type::NAME | Type::UUID | Type::UNKNOWN => "c",
-        Type::INT2 => "s",
+        Type::BOOL | Type::CHAR | Type::NAME | Type::UUID | Type::UNKNOWN | Type::CSTRING => "c",
+        Type::INT2 | Type::TID => "s",
         _ => "i",
     };
     let storage = match ty {
@@ -51,23 +46,49 @@ pub(super) fn layout(ty: Type) -> (bool, &'static str, &'static str) {
 
 pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
     let schema = &rows.cx.schema;
-    let ((namespace, name), (by_value, alignment, storage)) = (internal_name(schema, ty), layout(ty));
-    let owner = schema.enum_type(ty.base().oid()).map_or(SYSTEM_OWNER, |named| rows.cx.session.owner_of(named));
+    let domain = schema.domain(ty).filter(|_| !ty.is_array()).map(|it| &it.value);
+    // The type of the values.
+    let stored = schema.declared(ty, -1).map_or(ty, |it| it.ty);
+    let ((namespace, name), (by_value, alignment, storage)) = (internal_name(schema, ty), layout(stored));
+    let owner = schema.definition_of(ty).map_or(SYSTEM_OWNER, |named| rows.cx.session.owner_of(named));
     let kind = match ty.kind() {
         TypeKind::Enum => "e",
-        _ if ty.is_pseudo() => "p",
+        TypeKind::Domain => "d",
+        TypeKind::Composite => "c",
+        _ if ty.is_pseudo() && ty != Type::CSTRING.array() => "p",
         TypeKind::BuiltIn | TypeKind::Array => "b",
     };
+    let tree = domain.map_or(Ok(None), |it| definition::default_tree(rows.cx, it))?;
+    let default = tree.as_ref().map(|tree| definition::print_tree(rows.cx, tree, 0, false)).transpose()?;
     let element = if ty == Type::NAME { Some(Type::CHAR) } else { ty.element() };
-    let category = if ty.is_pseudo() { ty.base().category() } else { ty.category() };
-    let [input, output, receive, send] = built_in::conversion_oids(ty);
+    let category = if kind == "p" { ty.base().category() } else { stored.category() };
+    let [input, output, receive, send] = built_in::conversion_oids(stored);
     row! { rows;
-        oid: ty.oid(), typname: name, typnamespace: namespace, typowner: rows.owner(owner), typlen: ty.length(),
+        oid: ty.oid(), typname: name, typnamespace: namespace, typowner: rows.owner(owner), typlen: stored.length(),
         typbyval: by_value, typtype: kind, typcategory: category.to_string(), typispreferred: ty.is_preferred(),
-        typisdefined: true, typdelim: ",", typelem: element.map_or(0, Type::oid),
+        typisdefined: true, typdelim: ",", typrelid: if kind == "c" { ty.oid() } else { 0 },
+        typelem: element.map_or(0, Type::oid),
         typarray: if ty.is_array() { 0 } else { ty.array().oid() },
         typinput: input, typoutput: output, typreceive: receive, typsend: send,
-        typalign: alignment, typstorage: storage, typtypmod: -1, typcollation: collation(ty, Collation::DEFAULT),
+        typalign: alignment, typstorage: storage, typnotnull: domain.is_some_and(|it| it.not_null),
+        typbasetype: domain.map_or(0, |it| it.declared().named().oid()),
+        typtypmod: domain.map_or(-1, |it| it.declared().named_typmod()),
+        typndims: i32::from(domain.is_some_and(|it| it.ty.is_array())),
+        typcollation: collation(stored, domain.map_or(Collation::DEFAULT, |it| it.collation)),
+        typdefaultbin: tree, typdefault: default,
+    }
+    Ok(())
+}
+
+/// The rows of a domain in `pg_constraint`.
+pub(super) fn checks(rows: &mut Rows, domain: &Domain) -> Result<()> {
+    for check in &domain.checks {
+        let ConstraintKind::Check(condition) = &check.kind else { continue };
+        row! { rows;
+            oid: check.oid, conname: &*check.name, connamespace: domain.namespace, contype: "c",
+            convalidated: check.validated, contypid: domain.oid, confupdtype: " ", confdeltype: " ", confmatchtype: " ",
+            conislocal: true, conbin: definition::tree([condition]),
+        }
     }
     Ok(())
 }
@@ -86,7 +107,7 @@ pub(super) fn labels(rows: &mut Rows, ty: Type) -> Result<()> {
 }
 
 pub(super) fn casts(rows: &mut Rows) -> Result<()> {
-    let concrete = || Type::BUILT_IN.iter().copied().filter(|ty| !ty.is_pseudo());
+    let concrete = || Type::BUILT_IN.iter().copied().filter(|ty| !ty.is_pseudo() && ty.extension().is_none());
     let casts = concrete().flat_map(|from| concrete().filter_map(move |to| Cast::find(from, to)));
     for (cast, oid) in casts.filter(|cast| cast.from != cast.to).zip(10_000..) {
         let context = match cast.coercion {

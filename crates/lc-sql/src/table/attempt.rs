@@ -15,6 +15,8 @@ use crate::schema::Schema;
 pub(crate) struct Attempt {
     /// The partitions that the next snapshot needs in addition.
     pub missing: Partitions,
+    /// The changes of tables with triggers, in the order in which they began.
+    pub(super) events: Vec<std::rc::Rc<super::StatementEvent>>,
     must_rerun: bool,
     is_batching: bool,
     caught_up: Partitions,
@@ -23,6 +25,23 @@ pub(crate) struct Attempt {
     local: Partitions,
     readable: Partitions,
     places: BTreeMap<Partition, Place>,
+}
+
+impl Attempt {
+    /// Makes way for a statement of stored code, which has attempts of its own. The locks that the calling statement
+    /// has put off come first.
+    pub fn suspend(cx: &mut Context) -> Result<Attempt> {
+        let is_batching = cx.session.attempt.is_batching;
+        end_batch(cx)?;
+        Ok(Attempt { is_batching, ..mem::take(&mut cx.session.attempt) })
+    }
+
+    pub fn resume(self, cx: &mut Context) {
+        cx.session.attempt = self;
+        if cx.session.attempt.is_batching {
+            start_batch(cx);
+        }
+    }
 }
 
 /// The error that makes the enclosing [`rerunnable`] return `None`.
@@ -49,8 +68,13 @@ pub(crate) fn batched<T>(cx: &mut Context, work: impl FnOnce(&mut Context) -> Re
         let (missing, attempt) = (cx.txn.take_missing(), &mut cx.session.attempt);
         attempt.missing |= missing;
         attempt.must_rerun |= !missing.is_empty();
-        // Outdated rows can cause violations of cardinality, data exceptions and violations of constraints.
-        if !attempt.must_rerun && !matches!(&error.state.code()[..2], "21" | "22" | "23") {
+        // Outdated rows can cause violations of cardinality, data exceptions, violations of constraints, and any
+        // error in stored code.
+        let class = &error.state.code()[..2];
+        if !attempt.must_rerun
+            && !matches!(class, "21" | "22" | "23" | "44")
+            && (error.context.is_none() || class == "57")
+        {
             return outcome;
         }
     }

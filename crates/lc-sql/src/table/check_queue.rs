@@ -7,13 +7,14 @@ use lc_sql_types::{Error, Result, Value, decode_value, encode_value};
 
 use super::RowId;
 use super::children::Removal;
+use super::triggers::RowEvent;
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::Oid;
 
 #[derive(Clone)]
 pub(super) struct Check {
-    /// For [`CheckKind::NewKey`], the index.
+    /// For [`CheckKind::NewKey`], the index; for [`CheckKind::Trigger`], the trigger.
     pub constraint: Oid,
     pub kind: CheckKind,
 }
@@ -27,6 +28,7 @@ pub(super) enum CheckKind {
     /// The row's parent was missing or locked.
     Child(RowId),
     Parent(Removal),
+    Trigger(RowEvent),
 }
 
 /// Checks in the order of their arrival. Those in memory count against the memory of queries.
@@ -62,6 +64,9 @@ impl Queue {
         let values = match &check.kind {
             CheckKind::Parent(Removal { old, new, .. }) => {
                 old.iter().chain(new.iter().flatten()).map(Value::memory_bytes).sum()
+            }
+            CheckKind::Trigger(RowEvent { old, new, .. }) => {
+                old.iter().chain(new).flatten().map(Value::memory_bytes).sum()
             }
             CheckKind::Unique(_) | CheckKind::NewKey(_) | CheckKind::Child(_) => 0,
         };
@@ -111,6 +116,11 @@ impl Check {
             CheckKind::Unique(id) => numbers(&[0, *id as i64]),
             CheckKind::NewKey(id) => numbers(&[1, *id as i64]),
             CheckKind::Child(id) => numbers(&[2, *id as i64]),
+            CheckKind::Trigger(RowEvent { old, new, partition }) => {
+                let width = old.iter().chain(new).next().map_or(0, Vec::len);
+                numbers(&[4, width as i64, old.is_some().into(), new.is_some().into(), partition.0.into()]);
+                old.iter().chain(new).flatten().for_each(|value| encode_value(value, out));
+            }
             CheckKind::Parent(Removal { old, new, from, kept_in, erases }) => {
                 numbers(&[3, old.len() as i64, new.is_some().into(), from.0.into(), (*erases).into()]);
                 numbers(&[kept_in.map_or(-1, |partition| partition.0.into())]);
@@ -137,6 +147,12 @@ impl Check {
                     kept_in,
                     erases,
                 })
+            }
+            4 => {
+                let (has_old, has_new, partition) = (number()? != 0, number()? != 0, Partition(number()? as u8));
+                let mut row =
+                    |exists: bool| exists.then(|| (0..first).map(|_| decode_value(bytes)).collect()).transpose();
+                CheckKind::Trigger(RowEvent { old: row(has_old)?, new: row(has_new)?, partition })
             }
             _ => return Err(Error::internal("a temporary file is corrupt")),
         };

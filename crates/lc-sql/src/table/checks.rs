@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use lc_sql_syntax::ast::Name;
+use lc_sql_syntax::ast::{Deferral, Name};
 use lc_sql_txn::{Partition, Snapshot};
 use lc_sql_types::{Result, bail};
 
@@ -13,9 +13,9 @@ use super::foreign_key::Links;
 use super::key::EntryKey;
 use super::scanned_keys::NewKeys;
 use super::unique::UniqueKey;
-use super::{Attempt, RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, violation};
+use super::{Attempt, RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, triggers, violation};
 use crate::context::Context;
-use crate::schema::{Action, ConstraintKind, Object, Oid, Schema};
+use crate::schema::{Action, ConstraintKind, Oid, Schema};
 
 /// The checks that a transaction has put off, and the effect of its `SET CONSTRAINTS`.
 #[derive(Default)]
@@ -71,6 +71,7 @@ impl Deferred {
     pub fn concerns(&self, schema: &Schema, table: Oid) -> Result<bool> {
         let mut is_found = false;
         self.for_each_pending(|_, check| {
+            is_found |= schema.trigger(check.constraint).is_some_and(|(owner, _)| owner.header().oid == table);
             is_found |= schema.constraint(check.constraint).is_some_and(|(owner, constraint)| {
                 match (&check.kind, &constraint.kind) {
                     (CheckKind::Parent(_), ConstraintKind::ForeignKey(key)) => key.parent == table,
@@ -94,13 +95,19 @@ impl Deferred {
 
 impl Modes {
     fn defers(&self, schema: &Schema, check: &Check) -> bool {
+        let chosen = self.deferred.get(&check.constraint).copied().or(self.all_deferred);
+        if let CheckKind::Trigger(_) = check.kind {
+            let deferral = schema.trigger(check.constraint).and_then(|(_, trigger)| trigger.deferral);
+            return deferral.is_some_and(|it| {
+                it != Deferral::NotDeferrable && chosen.unwrap_or(it == Deferral::InitiallyDeferred)
+            });
+        }
         let Some((_, constraint)) = schema.constraint(check.constraint) else { return false };
         if let (CheckKind::Parent(removal), ConstraintKind::ForeignKey(key)) = (&check.kind, &constraint.kind)
             && removal.action(key) != Action::Check
         {
             return false;
         }
-        let chosen = self.deferred.get(&constraint.oid).copied().or(self.all_deferred);
         constraint.deferrable && chosen.unwrap_or(constraint.initially_deferred)
     }
 }
@@ -110,17 +117,30 @@ pub(super) fn end_statement(cx: &mut Context, queue: Queue) -> Result<()> {
     if queue.len() == 0 {
         return Ok(());
     }
-    let (due, mut may_write) = (take_due(cx, queue)?, false);
-    due.for_each(|_, check| {
-        may_write |= matches!(check.kind, CheckKind::Parent(_));
-        Ok(())
-    })?;
-    if may_write { run_all(cx, &due) } else { verify(cx, &due) }
+    let due = take_due(cx, queue)?;
+    if has(&due, |kind| matches!(kind, CheckKind::Parent(_)))? { run_all(cx, &due) } else { verify(cx, &due) }
+}
+
+fn has(checks: &Queue, test: fn(&CheckKind) -> bool) -> Result<bool> {
+    let mut is_found = false;
+    checks
+        .for_each(|_, check| {
+            is_found |= test(&check.kind);
+            Ok(())
+        })
+        .map(|()| is_found)
+}
+
+fn has_triggers(checks: &Queue) -> Result<bool> {
+    has(checks, |kind| matches!(kind, CheckKind::Trigger(_)))
 }
 
 /// Runs all deferred checks, before a commit.
 pub(crate) fn check_deferred(cx: &mut Context) -> Result<()> {
-    set_constraints(cx, &[], false)
+    while !cx.session.deferred.is_empty() {
+        set_constraints(cx, &[], false)?;
+    }
+    Ok(())
 }
 
 /// `SET CONSTRAINTS`. No names means all.
@@ -130,17 +150,19 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
     }
     for name in names {
         let found = cx.schema.search(cx.session.search_path(), name.schema.as_deref(), |namespace| {
-            let constraints = cx.schema.objects().filter_map(|object| match object {
-                Object::Table(table) if table.namespace == namespace => table.find_constraint(&name.name),
-                _ => None,
+            let tables = cx.schema.tables().filter(|table| table.namespace == namespace);
+            let constraints = tables.filter_map(|table| {
+                let triggers = table.triggers.iter().filter(|it| it.name == name.name);
+                let mut triggers = triggers.filter_map(|it| Some((it.oid, it.deferral? != Deferral::NotDeferrable)));
+                table.find_constraint(&name.name).map(|it| (it.oid, it.deferrable)).or_else(|| triggers.next())
             });
             Some(constraints.collect::<Vec<_>>()).filter(|constraints| !constraints.is_empty())
         });
         let Some(found) = found else { bail!(UNDEFINED_OBJECT, "constraint \"{}\" does not exist", name.name) };
-        if deferred && found.iter().any(|constraint| !constraint.deferrable) {
+        if deferred && found.iter().any(|(_, is_deferrable)| !is_deferrable) {
             bail!(WRONG_OBJECT_TYPE, "constraint \"{}\" is not deferrable", name.name);
         }
-        cx.session.deferred.modes.deferred.extend(found.iter().map(|constraint| (constraint.oid, deferred)));
+        cx.session.deferred.modes.deferred.extend(found.iter().map(|(oid, _)| (*oid, deferred)));
     }
     cx.session.attempt = Attempt::default();
     let (schema, deferred) = (locked_schema(cx)?, std::mem::take(&mut cx.session.deferred));
@@ -155,13 +177,16 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
     });
     cx.session.deferred = deferred;
     outcome?;
-    verify(cx, &due)?;
+    // A trigger may run this statement too. After a failure, the rollback makes the checks pending again.
     cx.session.deferred.passed.extend(positions);
-    Ok(())
+    verify(cx, &due)
 }
 
-/// Runs checks that write nothing, and so can run again without their statement.
+/// Runs checks that write nothing, and so can run again without their statement. With triggers, they run once.
 fn verify(cx: &mut Context, checks: &Queue) -> Result<()> {
+    if has_triggers(checks)? {
+        return run_all(cx, checks);
+    }
     while checks.len() > 0 && rerunnable(cx, |cx| run_all(cx, checks))?.is_none() {
         cx.check_interrupts()?;
     }
@@ -179,6 +204,7 @@ fn run_all(cx: &mut Context, checks: &Queue) -> Result<()> {
                 keys.add(check.constraint, *id);
                 Ok(())
             }
+            CheckKind::Trigger(row) => triggers::fire_after_row(cx, check.constraint, row),
             CheckKind::Child(id) => require_parent(cx, &mut links, check.constraint, *id),
             CheckKind::Parent(removal) => {
                 let link = links.open_removal(cx, check.constraint, removal)?;
@@ -186,14 +212,16 @@ fn run_all(cx: &mut Context, checks: &Queue) -> Result<()> {
             }
         }
     };
-    batched(cx, |cx| {
+    let mut run_queue = |cx: &mut Context| {
         let mut queue = Queue::default();
         checks.for_each(|_, check| run(cx, check, &mut queue))?;
         while queue.len() > 0 {
             take_due(cx, std::mem::take(&mut queue))?.for_each(|_, check| run(cx, check, &mut queue))?;
         }
         Ok(())
-    })?;
+    };
+    // Without a batch, nothing makes triggers run again.
+    if has_triggers(checks)? { run_queue(cx) } else { batched(cx, run_queue) }?;
     keys.require_unique(cx)?;
     unseen.require_none(cx)
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use lc_sql_syntax::ast::Event;
 use lc_sql_txn::{Isolation, LockMode, LockName, LockWait, Partition, Partitions, Snapshot, StorageId};
 use lc_sql_types::{Error, Result, Value, error};
 
@@ -136,12 +137,19 @@ impl Link {
             (writer.queue, writer.erases) = (std::mem::take(queue), removal.erases);
             let deletes = action == Action::Cascade && new.is_none();
             let mode = if deletes { LockMode::FOR_UPDATE } else { LockMode::FOR_NO_KEY_UPDATE };
+            let assigned = self.key.columns.iter().map(|id| self.child.position(*id));
+            writer.begin(cx, if deletes { Event::Delete } else { Event::Update }, assigned)?;
             self.for_each_child(cx, visible, old, mode, &mut |cx, id, row| {
-                if deletes {
-                    return writer.delete(cx, id, row);
+                let mut changed = (!deletes).then(|| self.changed_child(cx, action, new, row)).transpose()?;
+                let before = (!self.child.triggers.is_empty()).then(|| cx.txn.refreshed(&cx.snapshot));
+                if !writer.before_row(cx, Some(row), changed.as_deref_mut())? {
+                    return Ok(());
                 }
-                let mut changed = self.changed_child(cx, action, new, row)?;
-                writer.update(cx, id, row, &mut changed)
+                before.iter().try_for_each(|before| row_lock::require_unchanged(cx, before, &self.child, id))?;
+                match changed {
+                    Some(mut changed) => writer.update(cx, id, row, &mut changed),
+                    None => writer.delete(cx, id, row),
+                }
             })?;
             *queue = writer.queue;
             ask_later(std::mem::replace(&mut partitions, visible), Obstacle::Cascade);

@@ -47,7 +47,7 @@ pub(super) fn within(schema: &Schema, candidates: Partitions, outer: Partition) 
 }
 
 /// Names the rule that restricts a partition, as a clause of a message.
-pub(super) fn restriction(schema: &Schema, partition: Partition) -> String {
+pub(crate) fn restriction(schema: &Schema, partition: Partition) -> String {
     let Some((regions, placement)) = schema.regions().and_then(|it| Some((it, it.placement_of(partition)?))) else {
         return "the placement of a partition excludes this region".to_owned();
     };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_sql_txn::Partition;
-use lc_sql_types::{Result, Value, error};
+use lc_sql_types::{Result, Type, Value, error};
 
 use super::reader::for_each_stored;
 use super::task::{self, Task};
@@ -19,7 +19,7 @@ pub(crate) struct RowCopy {
     pub source: Partition,
     /// It has the same columns.
     pub into: Table,
-    /// The old and new numbers in the columns of enums and of `regclass`.
+    /// The old and new numbers in the columns of enums, of `regclass` and of composite types.
     pub numbers: Vec<(ColumnId, Vec<(i64, i64)>)>,
 }
 
@@ -66,6 +66,16 @@ pub(super) fn copy_rows(cx: &mut Context, past: &Past, target: Partition, copies
 }
 
 fn renumbered(value: &Value, numbers: &BTreeMap<i64, i64>) -> Result<Value> {
+    if let Value::Record(record) = value {
+        let new = |ty: Type| {
+            ty.definition().and_then(|old| numbers.get(&old.into())).map_or(ty, |new| ty.with_definition(*new as u32))
+        };
+        let fields = record.fields.iter().map(|(name, ty)| (name.clone(), new(*ty))).collect();
+        let values = record.fields.iter().zip(&record.values).map(|((_, ty), value)| {
+            if ty.base().is_row() || ty.base().is_reg() { renumbered(value, numbers) } else { Ok(value.clone()) }
+        });
+        return Value::record(fields, values.collect::<Result<_>>()?);
+    }
     if let Ok(array) = value.as_array() {
         let mut array = array.clone();
         array.items = array.items.iter().map(|item| renumbered(item, numbers)).collect::<Result<_>>()?;

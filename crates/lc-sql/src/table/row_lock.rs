@@ -51,6 +51,17 @@ pub(crate) fn lock_row(
     }
 }
 
+/// Fails if stored code has changed a row that its statement is about to change.
+pub(crate) fn require_unchanged(cx: &Context, snapshot: &Snapshot, table: &Table, id: RowId) -> Result<()> {
+    if cx.txn.has_written(snapshot, row_storage(table, id), &id.to_be_bytes())? {
+        let message = "tuple to be changed was already modified by an operation triggered by the current command";
+        return Err(lc_sql_types::error!(TRIGGERED_DATA_CHANGE_VIOLATION, "{message}").with_hint(
+            "Consider using an AFTER trigger instead of a BEFORE trigger to propagate changes to other rows.",
+        ));
+    }
+    Ok(())
+}
+
 /// Where a new child locks its parent. A row with a region mostly has its children there, and `FOR UPDATE` must stay local.
 pub(super) fn key_share_partition(parent: &Table, id: RowId, child: Partition) -> Partition {
     if parent.region_column().is_some() { Partition::of_row(id) } else { child }

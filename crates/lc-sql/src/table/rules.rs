@@ -4,14 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_sql_syntax::parse_expr;
-use lc_sql_types::{Result, RuleSet, Type, Value};
+use lc_sql_txn::Format;
+use lc_sql_types::{Fields, Result, RuleSet, Type, Value};
 use parking_lot::RwLock;
 
 use super::{stale, violation};
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
+use crate::domain::{DomainChecks, conform};
 use crate::schema::{Column, ColumnDefault, ConstraintKind, Index, KeySource, Oid, Table};
 
+#[derive(Default)]
 pub(crate) struct Rules {
     /// By position. None for NULL and for generated columns.
     pub defaults: Vec<Option<RowExpr>>,
@@ -20,6 +23,12 @@ pub(crate) struct Rules {
     generated: Vec<(usize, RowExpr)>,
     /// In the order of their names, in which PostgreSQL checks them.
     checks: BTreeMap<String, RowExpr>,
+    /// The positions of the arrays, and of the columns whose types have constraints.
+    examined: Vec<usize>,
+    /// The `WHEN` of each trigger, over the old row followed by the new one.
+    pub(super) conditions: Vec<Option<RowExpr>>,
+    /// Whether a change of the table can run stored code.
+    pub runs_code: bool,
 }
 
 pub(crate) struct IndexRules {
@@ -34,9 +43,13 @@ pub(crate) struct IndexRules {
     pub is_usable: bool,
 }
 
-/// The rules of the tables that were used so far.
+/// The rules of the tables and types that were used so far.
 #[derive(Default)]
-pub(crate) struct RulesCache(RwLock<BTreeMap<Oid, Arc<Rules>>>);
+pub(crate) struct RulesCache {
+    tables: RwLock<BTreeMap<Oid, Arc<Rules>>>,
+    pub domains: RwLock<BTreeMap<Oid, DomainChecks>>,
+    pub fields: RwLock<BTreeMap<Oid, Fields>>,
+}
 
 impl Clone for RulesCache {
     /// A schema is cloned in order to be changed, so the clone starts empty.
@@ -47,19 +60,21 @@ impl Clone for RulesCache {
 
 pub(crate) fn rules(cx: &mut Context, table: &Arc<Table>) -> Result<Arc<Rules>> {
     let is_current = cx.schema.table(table.oid).is_some_and(|current| Arc::ptr_eq(current, table));
-    if is_current && let Some(rules) = cx.schema.rules.0.read().get(&table.oid) {
+    if is_current && let Some(rules) = cx.schema.rules.tables.read().get(&table.oid) {
         return Ok(rules.clone());
     }
     let rules = Arc::new(Rules::bind(cx, table)?);
     if is_current {
-        cx.schema.rules.0.write().insert(table.oid, rules.clone());
+        cx.schema.rules.tables.write().insert(table.oid, rules.clone());
     }
     Ok(rules)
 }
 
 impl Rules {
     fn bind(cx: &mut Context, table: &Table) -> Result<Self> {
-        let mut rules = Self { defaults: vec![], indexes: vec![], generated: vec![], checks: BTreeMap::new() };
+        let is_examined =
+            |at: &usize| table.columns[*at].ty.is_array() || table.columns[*at].declared().has_constraints();
+        let mut rules = Self { examined: (0..table.columns.len()).filter(is_examined).collect(), ..Self::default() };
         for (position, column) in table.columns.iter().enumerate() {
             let mut default = bind_default(cx, table, column)?;
             rules.generated.extend(default.take_if(|_| column.is_generated()).map(|value| (position, value)));
@@ -73,6 +88,12 @@ impl Rules {
                 rules.checks.insert(constraint.name.clone(), bind(cx, &check.sql, Some(table), Clause::Check, None)?);
             }
         }
+        for trigger in &table.triggers {
+            let condition = trigger.condition.as_ref().map(|it| bind(cx, &it.sql, Some(table), Clause::Trigger, None));
+            rules.conditions.push(condition.transpose()?);
+        }
+        let mut exprs = rules.defaults.iter().flatten().chain(rules.checks.values());
+        rules.runs_code = !table.triggers.is_empty() || exprs.any(|it| it.expr().calls_stored_code());
         Ok(rules)
     }
 
@@ -81,10 +102,20 @@ impl Rules {
         self.generated.iter().find(|it| it.0 == position).map(|it| &it.1)
     }
 
-    /// Computes the generated columns of a row, and checks its `NOT NULL` and `CHECK` constraints.
+    pub(super) fn generate(&self, cx: &mut Context, row: &mut [Value]) -> Result<()> {
+        self.generated.iter().try_for_each(|(position, value)| value.eval(cx, row).map(|it| row[*position] = it))
+    }
+
+    /// Computes the generated columns of a row, and checks its types and its `NOT NULL` and `CHECK` constraints.
     pub(super) fn complete(&self, cx: &mut Context, table: &Table, row: &mut [Value]) -> Result<()> {
-        for (position, value) in &self.generated {
-            row[*position] = value.eval(cx, row)?;
+        self.generate(cx, row)?;
+        for &at in &self.examined {
+            if matches!(&row[at], Value::Array(array) if !array.inner.is_empty()) {
+                cx.txn.require_format(Format::Level15, "storing an array of several dimensions")?;
+            }
+            if table.columns[at].declared().has_constraints() {
+                row[at] = conform(cx, std::mem::take(&mut row[at]), table.columns[at].declared(), false)?;
+            }
         }
         if let Some((column, _)) = table.columns.iter().zip(&*row).find(|(it, value)| it.not_null && value.is_null()) {
             return Err(violation::not_null(cx, table, column, row));
@@ -110,6 +141,7 @@ impl IndexRules {
         let predicate = predicate.transpose()?;
         let mut rule_sets = stale::rule_sets(keys.iter().chain([&predicate]).flatten());
         rule_sets.extend(index.keys.iter().any(|key| key.order.is_linguistic()).then_some(RuleSet::Collations));
+        rule_sets.extend(index.keys.iter().any(|key| key.ty.base() == Type::CITEXT).then_some(RuleSet::Unicode));
         Ok(Self { keys, predicate, positions, is_usable: stale::is_usable(index, &rule_sets), rule_sets })
     }
 
@@ -123,7 +155,12 @@ impl IndexRules {
 pub(crate) fn bind_default(cx: &mut Context, table: &Table, column: &Column) -> Result<Option<RowExpr>> {
     let target = Some((column.ty, column.typmod));
     Ok(Some(match &column.default {
-        ColumnDefault::Null => return Ok(None),
+        ColumnDefault::Null => {
+            match column.domain.filter(|ty| !ty.is_array()).and_then(|ty| cx.schema.domain(ty)).cloned() {
+                Some(domain) => return bind_default(cx, table, &domain.value),
+                None => return Ok(None),
+            }
+        }
         ColumnDefault::Expression(it) => bind(cx, &it.sql, None, Clause::Default, target)?,
         ColumnDefault::Generated(it) => bind(cx, &it.sql, Some(table), Clause::Generated, target)?,
         ColumnDefault::Identity { sequence, .. } => {
@@ -133,14 +170,14 @@ pub(crate) fn bind_default(cx: &mut Context, table: &Table, column: &Column) -> 
 }
 
 /// Binds stored text. Its errors have no position, because the client did not send it.
-pub(super) fn bind(
+pub(crate) fn bind(
     cx: &mut Context,
     sql: &str,
     table: Option<&Table>,
     clause: Clause,
     target: Option<(Type, i32)>,
 ) -> Result<RowExpr> {
-    parse_expr(sql).and_then(|expr| RowExpr::bind(cx, &expr, table, clause, target)).map_err(|mut error| {
+    parse_expr(sql).and_then(|expr| RowExpr::bind_stored(cx, &expr, table, clause, target)).map_err(|mut error| {
         error.position = None;
         error
     })

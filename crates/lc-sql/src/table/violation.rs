@@ -11,10 +11,13 @@ use crate::schema::{Column, ColumnId, Index, KeySource, Table};
 /// The longest text of one value in "Failing row contains".
 const VALUE_BYTES_MAX: usize = 64;
 
-/// Adds the names of a table and of its namespace. Removes the values unless the user may read the table.
+/// Adds the names of a table and of its namespace. Removes the values unless the user may read the whole table.
 pub(super) fn in_table(cx: &Context, table: &Table, mut error: Error) -> Error {
     error.schema = cx.schema.namespace(table.namespace).map(|namespace| namespace.name.clone());
-    error.detail.take_if(|_| !access::holds(cx, table.oid, Privileges::SELECT));
+    error.detail.take_if(|_| {
+        !access::holds(cx, table.oid, Privileges::SELECT)
+            || !matches!(crate::policy::applicable(cx, table, None), Ok(None))
+    });
     error.with_table(&table.name)
 }
 

@@ -47,7 +47,9 @@ pub(crate) struct Writer {
     pub erases: bool,
     /// The partitions in which the table is locked.
     entered: Partitions,
-    rules: Arc<Rules>,
+    pub(super) rules: Arc<Rules>,
+    /// The columns that an update names, if the table has triggers.
+    pub(super) assigned: Vec<ColumnId>,
     key: EntryKey,
     old_key: EntryKey,
     encoded: Vec<u8>,
@@ -76,6 +78,7 @@ impl Writer {
             entered,
             schema,
             rules,
+            assigned: Vec::new(),
             links: Links::default(),
             queue: Queue::default(),
             bulk: Bulk::No,
@@ -102,6 +105,7 @@ impl Writer {
         }
         self.check_parents(cx, id, None, row)?;
         self.count_insert(cx, row_bytes)?;
+        self.after_row(cx, Partition::of_row(id), None, Some(row))?;
         Ok(id)
     }
 
@@ -157,7 +161,8 @@ impl Writer {
             }
         }
         self.queue_children(cx, (from, old), Some((to, new)))?;
-        self.check_parents(cx, id, (from == to).then_some(old), new)
+        self.check_parents(cx, id, (from == to).then_some(old), new)?;
+        self.after_row(cx, to, Some(old), Some(new))
     }
 
     pub fn delete(&mut self, cx: &mut Context, id: RowId, old: &[Value]) -> Result<()> {
@@ -174,13 +179,27 @@ impl Writer {
             self.old_key.set(cx, index, rules, id, old)?;
             remove_entry(cx.txn, index, id, &self.old_key)?;
         }
-        self.queue_children(cx, (partition, old), None)
+        self.queue_children(cx, (partition, old), None)?;
+        self.after_row(cx, partition, Some(old), None)
+    }
+
+    /// Computes the generated columns ahead of the change, for conditions that read them.
+    pub fn generate(&self, cx: &mut Context, row: &mut [Value]) -> Result<()> {
+        self.rules.generate(cx, row)
+    }
+
+    /// Triggers implement foreign keys in PostgreSQL, so whatever turns triggers off also turns these off.
+    fn skips_foreign_keys(&self, cx: &Context) -> bool {
+        self.table.skips_foreign_keys || cx.session.settings.is_replica
     }
 
     /// Completes a new row, and locks the table in the row's partition.
     fn place(&mut self, cx: &mut Context, row: &mut [Value]) -> Result<Partition> {
         self.rules.complete(cx, &self.table, row)?;
         let partition = self.table.partition_of_row(row)?;
+        if cx.session.code.is_running() {
+            crate::code::require_placement(cx, &self.table, partition)?;
+        }
         self.enter(cx, partition).map(|()| partition)
     }
 
@@ -285,7 +304,9 @@ impl Writer {
         let partition = Partition::of_row(id);
         for (constraint, key) in self.table.foreign_keys() {
             let mut positions = key.columns.iter().map(|column| self.table.position(*column));
-            if positions.all(|at| old.map_or(new[at].is_null(), |old| old[at] == new[at])) {
+            if positions.all(|at| old.map_or(new[at].is_null(), |old| old[at] == new[at]))
+                || self.skips_foreign_keys(cx)
+            {
                 continue;
             }
             if let Some(link) = self.links.open_child(cx, constraint.oid, partition)?
@@ -305,7 +326,7 @@ impl Writer {
     ) -> Result<()> {
         for (_, constraint, key) in self.schema.references_to(self.table.oid) {
             let mut positions = key.parent_columns.iter().map(|column| self.table.position(*column));
-            if positions.clone().any(|at| old[at].is_null()) {
+            if positions.clone().any(|at| old[at].is_null()) || self.skips_foreign_keys(cx) {
                 continue;
             }
             let kept_in = new.filter(|(_, new)| positions.all(|at| identical(&old[at], &new[at]))).map(|(to, _)| to);

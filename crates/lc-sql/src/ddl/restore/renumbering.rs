@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_sql_txn::Partitions;
-use lc_sql_types::{Result, Type, TypeKind, Value};
+use lc_sql_types::{Result, Type, Value};
 
 use super::Selection;
 use crate::context::Context;
 use crate::ddl::{enum_type, text};
-use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Schema, Table};
+use crate::schema::{Body, Column, ColumnDefault, ColumnId, ConstraintKind, Function, Object, Oid, Schema, Table};
 
 pub(super) struct Renumbering {
     /// By the oid at the restored time.
@@ -21,13 +21,13 @@ impl Renumbering {
     pub fn new(cx: &mut Context, selection: &Selection) -> Result<Renumbering> {
         let (mut oids, mut copies) = (selection.existing.clone(), BTreeSet::new());
         for object in selection.objects.iter().filter(|it| !selection.existing.contains_key(&it.header().oid)) {
-            let parts = match object {
-                Object::Table(it) => {
-                    it.indexes.iter().map(|it| it.oid).chain(it.constraints.iter().map(|it| it.oid)).collect()
-                }
+            let mut parts = match object {
+                Object::Table(it) => it.indexes.iter().map(|it| it.oid).collect(),
                 Object::Enum(it) => it.label_oids.clone(),
                 _ => Vec::new(),
             };
+            parts.extend(object.constraints().iter().map(|it| it.oid));
+            parts.extend(object.triggers().iter().map(|it| it.oid).chain(object.policies().iter().map(|it| it.oid)));
             let new = if matches!(object, Object::Enum(_)) {
                 enum_type::header(cx, 0, "")?.oid
             } else {
@@ -51,9 +51,29 @@ impl Renumbering {
     }
 
     fn change_type(&self, ty: &mut Type) {
-        if let Some(oid) = self.oids.get(&ty.base().oid()).filter(|_| ty.base().kind() == TypeKind::Enum) {
-            *ty = if ty.is_array() { Type::enumeration(*oid).array() } else { Type::enumeration(*oid) };
+        if let Some(oid) = ty.definition().and_then(|oid| self.oids.get(&oid)) {
+            *ty = ty.with_definition(*oid);
         }
+    }
+
+    fn change_function(&self, function: &mut Function) {
+        let state = if let Body::Aggregate(it) = &mut function.body { Some(&mut it.state) } else { None };
+        for declared in function.parameters.iter_mut().map(|it| &mut it.ty).chain([&mut function.result]).chain(state) {
+            declared.domain.iter_mut().chain([&mut declared.ty]).for_each(|ty| self.change_type(ty));
+        }
+    }
+
+    fn change_members(&self, object: &mut Object) {
+        for trigger in object.triggers_mut().into_iter().flatten() {
+            [&mut trigger.oid, &mut trigger.function].into_iter().for_each(|oid| self.change(oid));
+        }
+        for policy in object.policies_mut().into_iter().flatten() {
+            self.change(&mut policy.oid);
+            let oid = policy.oid;
+            policy.using.iter_mut().chain(&mut policy.check).for_each(|view| Arc::make_mut(view).header.oid = oid);
+        }
+        text::views_mut(object).into_iter().flat_map(|it| &mut it.sources).for_each(|it| self.change(&mut it.relation));
+        text::queries_mut(object).into_iter().flat_map(|it| &mut it.objects).for_each(|oid| self.change(oid));
     }
 
     /// A table is still in the main partition, and has no rows.
@@ -62,27 +82,30 @@ impl Renumbering {
         let header = new.header_mut();
         [&mut header.oid, &mut header.namespace].into_iter().for_each(|oid| self.change(oid));
         for column in new.columns_mut() {
-            self.change_type(&mut column.ty);
+            column.domain.iter_mut().chain([&mut column.ty]).for_each(|ty| self.change_type(ty));
             column.missing = Value::Null;
             if let ColumnDefault::Identity { sequence, .. } = &mut column.default {
                 self.change(sequence);
             }
         }
         text::expressions_mut(&mut new).into_iter().flat_map(|it| &mut it.objects).for_each(|oid| self.change(oid));
+        self.change_members(&mut new);
         match &mut new {
             Object::Table(table) => self.change_parts(cx, Arc::make_mut(table))?,
-            Object::View(view) => {
-                let view = Arc::make_mut(view);
-                let sources = view.sources.iter_mut().map(|source| &mut source.relation);
-                sources.chain(&mut view.query.objects).for_each(|oid| self.change(oid));
-            }
+            Object::Function(function) => self.change_function(Arc::make_mut(function)),
+            Object::Domain(it) => Arc::make_mut(it).checks.iter_mut().for_each(|check| self.change(&mut check.oid)),
+            Object::Statistics(it) => self.change(&mut Arc::make_mut(it).table),
             Object::Sequence(sequence) => {
                 let sequence = Arc::make_mut(sequence);
                 sequence.storage = cx.txn.create_storage()?;
                 sequence.owned_by.iter_mut().for_each(|(table, _)| self.change(table));
             }
             Object::Enum(it) => Arc::make_mut(it).label_oids.iter_mut().for_each(|oid| self.change(oid)),
-            Object::Namespace(_) | Object::Regions(_) => {}
+            Object::Namespace(_)
+            | Object::Regions(_)
+            | Object::View(_)
+            | Object::Composite(_)
+            | Object::Extension(_) => {}
         }
         Ok(new)
     }
@@ -110,7 +133,7 @@ impl Renumbering {
     /// The old and new numbers in a table's columns: the ranks of labels, and the oids of objects.
     pub fn values(&self, old: &Schema, new: &Schema, table: &Table) -> Vec<(ColumnId, Vec<(i64, i64)>)> {
         let pairs = |column: &Column| -> Option<Vec<_>> {
-            if column.ty.base().is_reg() {
+            if column.ty.base().is_reg() || column.ty.base().is_row() {
                 return Some(self.oids.iter().map(|(old, new)| (i64::from(*old), i64::from(*new))).collect());
             }
             let then = old.enum_type(column.ty.base().oid())?;

@@ -11,7 +11,7 @@ use super::Restore;
 use crate::context::Context;
 use crate::ddl::{check_first_regions, is_temporary, locality, lookup, names, namespace, text};
 use crate::schema::{
-    ConstraintKind, Header, Locality, Namespace, Object, Oid, PUBLIC, Relation, Table, ZoneConfig, encloses,
+    Column, ConstraintKind, Header, Locality, Namespace, Object, Oid, PUBLIC, Relation, Table, ZoneConfig, encloses,
 };
 use crate::session::{DatabaseChange, IS_RESTORING, RegionChange, State};
 
@@ -96,7 +96,12 @@ impl Restore {
             key.into_iter().for_each(|key| key.name.clone_from(&index.name));
         }
         let mut object = Object::from(table);
-        let mut needed: BTreeSet<Oid> = old.columns.iter().filter_map(|it| lookup::enum_of(it.ty)).collect();
+        let mut needed: BTreeSet<Oid> =
+            old.columns.iter().filter_map(|it| lookup::definition_of(&self.old, it.declared().named())).collect();
+        needed.extend(
+            old.columns.iter().filter_map(|it| it.ty.definition()).chain(old.triggers.iter().map(|it| it.function)),
+        );
+        needed.extend(text::queries_mut(&mut object).into_iter().flat_map(|it| it.objects.clone()));
         needed.extend(text::expressions_mut(&mut object).into_iter().flat_map(|it| it.objects.clone()));
         selection.add(cx, object, (NEW_NAMESPACE, &into.name))?;
         let is_owned =
@@ -129,6 +134,12 @@ impl Restore {
         let Name { schema, name, .. } =
             text::qualified_name(&self.old, oid).ok_or_else(|| lacking("a schema".to_owned()))?;
         let (schema, old) = (schema.unwrap_or_default(), self.old.object(oid));
+        if let Some(old) = old.filter(|it| !matches!(it, Object::Enum(_) | Object::Sequence(_))) {
+            return self
+                .find_unchanged(cx, old, selection)?
+                .then_some(())
+                .ok_or_else(|| lacking(format!("\"{schema}.{name}\" as it was then")));
+        }
         let (namespace, found) = lookup::with_locks(cx, LockMode::AccessShare, |cx| {
             let namespace =
                 cx.schema.find_namespace(&schema).ok_or_else(|| lacking(format!("schema \"{schema}\"")))?.oid;
@@ -156,6 +167,22 @@ impl Restore {
         let old_namespace = object.header().namespace;
         selection.existing.insert(old_namespace, namespace);
         selection.add(cx, object, (old_namespace, &name))
+    }
+
+    /// False unless the object still has its name and, if it is a type or table, the columns that it had.
+    fn find_unchanged(&self, cx: &mut Context, old: &Object, selection: &mut Selection) -> Result<bool> {
+        let (oid, shape) = (old.header().oid, |it: &Column| (it.id, it.name.clone(), it.ty));
+        let found = lookup::with_locks(cx, LockMode::AccessShare, |cx| {
+            let is_same = |now: &&Object| {
+                now.header().grant_id == old.header().grant_id
+                    && text::qualified_name(&cx.schema, now.header().oid) == text::qualified_name(&self.old, oid)
+                    && now.columns().iter().map(shape).eq(old.columns().iter().map(shape))
+            };
+            let found = cx.schema.objects().find(is_same).map(|it| it.header().oid);
+            Ok((found, Vec::from_iter(found)))
+        })?;
+        selection.existing.extend(found.map(|found| (oid, found)));
+        Ok(found.is_some())
     }
 
     /// Every permanent object, for a database that has only its regions.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use Kind::{Bool, Charset, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Text, TimeZone};
+use Kind::{Bool, Charset, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Real, Text, TimeZone};
 use lc_sql_types::{Encoding, Error, Result, SqlState, Zone, bail, error, parse_bool, truncate_name};
 
 pub(super) struct Definition {
@@ -26,6 +26,8 @@ pub(super) enum Kind {
     /// Only the default is supported, also in these spellings.
     Only(&'static [&'static str]),
     Path,
+    /// A number that is not negative.
+    Real,
     Text,
     TimeZone,
 }
@@ -47,18 +49,51 @@ definitions! {
     "application_name" Text, "", "The client's name in pg_stat_activity.";
     "block_size" Fixed, "8192", "The unit of pg_class.relpages.";
     "bytea_output" Choice(&["hex", "escape"]), "hex", "The text form of bytea.";
-    "check_function_bodies" Bool, "on", NO_EFFECT;
+    "check_function_bodies" Bool, "on", "Whether CREATE FUNCTION checks the body.";
     "client_encoding" Charset, "UTF8", "The encoding of messages.";
     "client_min_messages" Choice(LEVELS), "notice", "The least severe messages that the client receives.";
+    "constraint_exclusion" Choice(&["partition", "on", "off"]), "partition", NO_EFFECT;
+    "cpu_index_tuple_cost" Real, "0.005", NO_EFFECT;
+    "cpu_operator_cost" Real, "0.0025", NO_EFFECT;
+    "cpu_tuple_cost" Real, "0.01", NO_EFFECT;
+    "cursor_tuple_fraction" Real, "0.1", NO_EFFECT;
     "DateStyle" DateStyle, "ISO, MDY", "The order of day and month in ambiguous input.";
+    "deadlock_timeout" Millis, "1s", NO_EFFECT;
+    "default_statistics_target" Integer(1, 10_000), "100", NO_EFFECT;
     "default_table_access_method" Only(&[]), "heap", NO_EFFECT;
     "default_tablespace" Only(&["pg_default"]), "", NO_EFFECT;
+    "default_toast_compression" Choice(&["pglz", "lz4"]), "pglz", NO_EFFECT;
     "default_transaction_deferrable" Bool, "off", "Whether new transactions are deferrable.";
     "default_transaction_isolation" ISOLATION, "read committed", "The isolation level of new transactions.";
     "default_transaction_read_only" Bool, "off", "Whether new transactions refuse writes.";
     "default_with_oids" Only(&["false"]), "off", "Rows have no oids.";
+    "effective_cache_size" Memory, "4GB", NO_EFFECT;
+    "effective_io_concurrency" Integer(0, 1000), "1", NO_EFFECT;
+    "enable_async_append" Bool, "on", NO_EFFECT;
+    "enable_bitmapscan" Bool, "on", NO_EFFECT;
+    "enable_gathermerge" Bool, "on", NO_EFFECT;
+    "enable_hashagg" Bool, "on", NO_EFFECT;
+    "enable_hashjoin" Bool, "on", NO_EFFECT;
+    "enable_incremental_sort" Bool, "on", NO_EFFECT;
+    "enable_indexonlyscan" Bool, "on", NO_EFFECT;
+    "enable_indexscan" Bool, "on", NO_EFFECT;
+    "enable_material" Bool, "on", NO_EFFECT;
+    "enable_memoize" Bool, "on", NO_EFFECT;
+    "enable_mergejoin" Bool, "on", NO_EFFECT;
+    "enable_nestloop" Bool, "on", NO_EFFECT;
+    "enable_parallel_append" Bool, "on", NO_EFFECT;
+    "enable_parallel_hash" Bool, "on", NO_EFFECT;
+    "enable_partition_pruning" Bool, "on", NO_EFFECT;
+    "enable_partitionwise_aggregate" Bool, "off", NO_EFFECT;
+    "enable_partitionwise_join" Bool, "off", NO_EFFECT;
+    "enable_seqscan" Bool, "on", NO_EFFECT;
+    "enable_sort" Bool, "on", NO_EFFECT;
+    "enable_tidscan" Bool, "on", NO_EFFECT;
     "escape_string_warning" Bool, "on", NO_EFFECT;
     "extra_float_digits" Integer(-15, 3), "1", "Above 0, floats are printed exactly.";
+    "from_collapse_limit" Integer(1, i32::MAX), "8", NO_EFFECT;
+    "geqo" Bool, "on", NO_EFFECT;
+    "hash_mem_multiplier" Real, "2", NO_EFFECT;
     "idle_in_transaction_session_timeout" Millis, "0", "Closes a connection that is idle in a transaction.";
     "idle_session_timeout" Millis, "0", "Closes a connection that is idle outside a transaction.";
     "in_hot_standby" Fixed, "off", "Whether the node is in a remote region, which takes no writes.";
@@ -66,30 +101,49 @@ definitions! {
     "IntervalStyle" Choice(&["postgres", "iso_8601"]), "postgres", "The text form of intervals.";
     "is_superuser" Fixed, "off", "Whether the user administers the cluster.";
     "jit" Bool, "off", NO_EFFECT;
+    "jit_above_cost" Real, "100000", NO_EFFECT;
+    "join_collapse_limit" Integer(1, i32::MAX), "8", NO_EFFECT;
     "lc_collate" Fixed, "C", "The locale by which the database sorts text.";
     "lc_ctype" Fixed, "C", "The locale of character classes.";
     "lc_messages" Only(&["POSIX", "en_US.UTF-8"]), "C", "Messages are in English.";
+    "lc_monetary" Only(&["POSIX", "C.UTF-8"]), "C", "Formats do not depend on a locale.";
+    "lc_numeric" Only(&["POSIX", "C.UTF-8"]), "C", "Formats do not depend on a locale.";
+    "lc_time" Only(&["POSIX", "C.UTF-8"]), "C", "Formats do not depend on a locale.";
     "lightcone.gateway_region" Fixed, "", "The region to which the client has connected.";
     "lightcone.read" Choice(&["strong", "session"]), "strong", "With session, the client's node serves reads.";
     "lightcone.stay" Bool, "off", "Refuses the statements that need a primary in another region.";
     "lock_timeout" Millis, "0", "The longest wait for one lock.";
     "maintenance_work_mem" Memory, "64MB", NO_EFFECT;
+    "max_connections" Fixed, "0", "The most client sessions on this node.";
     "max_identifier_length" Fixed, "63", "Longer names are truncated.";
     "max_index_keys" Fixed, "32", "The most columns of an index.";
+    "max_parallel_maintenance_workers" Integer(0, 1024), "0", NO_EFFECT;
+    "max_parallel_workers" Integer(0, 1024), "0", NO_EFFECT;
+    "max_parallel_workers_per_gather" Integer(0, 1024), "0", NO_EFFECT;
     "max_prepared_transactions" Fixed, "0", "PREPARE TRANSACTION is not supported.";
+    "parallel_setup_cost" Real, "1000", NO_EFFECT;
+    "parallel_tuple_cost" Real, "0.1", NO_EFFECT;
     "password_encryption" Only(&[]), "scram-sha-256", "How passwords are stored.";
+    "plan_cache_mode" Choice(&["auto", "force_generic_plan", "force_custom_plan"]), "auto", NO_EFFECT;
+    "plpgsql.check_asserts" Bool, "on", "Whether ASSERT is checked.";
+    "random_page_cost" Real, "4", NO_EFFECT;
     "role" Text, "none", "The role whose privileges the session has.";
-    "row_security" Bool, "on", NO_EFFECT;
+    "row_security" Bool, "on", "With off, a query fails instead of leaving out the rows that policies hide.";
     "search_path" Path, "\"$user\", public", "The schemas in which unqualified names are looked up.";
+    "seq_page_cost" Real, "1", NO_EFFECT;
     "server_encoding" Fixed, "UTF8", "The encoding of stored text.";
     "server_version" Fixed, "15.0", "The version of PostgreSQL whose behaviour is implemented.";
     "server_version_num" Fixed, "150000", "server_version as a number.";
     "session_authorization" Only(&[]), "", "The session's user.";
-    "session_replication_role" Only(&[]), "origin", "Foreign keys are always checked.";
+    "session_replication_role" Choice(&["origin", "replica", "local"]), "origin", "With replica, triggers and foreign keys are off.";
     "standard_conforming_strings" Only(&["true", "1"]), "on", "A backslash in a string is no escape.";
     "statement_timeout" Millis, "0", "The longest time for one statement.";
     "synchronize_seqscans" Bool, "on", NO_EFFECT;
     "synchronous_commit" Choice(&["on", "off", "local", "remote_write"]), "on", NO_EFFECT;
+    "tcp_keepalives_count" Integer(0, i32::MAX), "0", NO_EFFECT;
+    "tcp_keepalives_idle" Integer(0, i32::MAX), "0", NO_EFFECT;
+    "tcp_keepalives_interval" Integer(0, i32::MAX), "0", NO_EFFECT;
+    "temp_buffers" Memory, "8MB", NO_EFFECT;
     "TimeZone" TimeZone, "UTC", "The zone in which times are read and printed.";
     "transaction_deferrable" Bool, "off", "Whether a serializable reader is safe from 40001.";
     "transaction_isolation" ISOLATION, "read committed", "The isolation level of this transaction.";
@@ -127,6 +181,7 @@ impl Definition {
             Only(others) if is(&&self.default) || others.iter().any(|it| is(&it)) => Some(self.default.to_owned()),
             Only(_) => return Err(Error::unsupported(format_args!("{} = \"{value}\"", self.name))),
             Path => Some(value.to_owned()),
+            Real => value.parse().ok().filter(|it: &f64| it.is_finite() && *it >= 0.0).map(|it| it.to_string()),
             Text => Some(truncate_name(value).to_owned()),
             TimeZone => Zone::parse(value).map(|zone| zone.name().to_owned()),
         };
@@ -141,6 +196,7 @@ impl Definition {
         match self.kind {
             Millis => ("integer", Some("ms"), number(&TIME_UNITS[..])),
             Memory => ("integer", Some("kB"), number(&MEMORY_UNITS[..])),
+            Real => ("real", None, value.to_owned()),
             Choice(_) => ("enum", None, value.to_owned()),
             _ if matches!(self.default, "on" | "off") => ("bool", None, value.to_owned()),
             _ if self.default.parse::<i32>().is_ok() => ("integer", None, value.to_owned()),
@@ -173,7 +229,8 @@ fn date_style(value: &str) -> Result<Option<String>> {
         match word {
             "iso" | "mdy" | "us" => {}
             "dmy" | "euro" | "european" => order = "DMY",
-            "ymd" | "sql" | "postgres" | "german" => return Err(Error::unsupported(format_args!("DateStyle {word}"))),
+            "ymd" => order = "YMD",
+            "sql" | "postgres" | "german" => return Err(Error::unsupported(format_args!("DateStyle {word}"))),
             _ => return Ok(None),
         }
     }
@@ -181,7 +238,7 @@ fn date_style(value: &str) -> Result<Option<String>> {
 }
 
 /// The names in a `search_path`.
-pub(super) fn names_in(path: &str) -> Vec<String> {
+pub(crate) fn names_in(path: &str) -> Vec<String> {
     let mut is_quoted = false;
     let parts = path.split(|letter| {
         is_quoted ^= letter == '"';

@@ -15,11 +15,12 @@ use crate::schema::{Header, Object, Oid};
 const MARK: u64 = 1 << 63;
 
 /// The letter of each kind in `pg_default_acl`, with its noun and privileges.
-fn kinds() -> [(char, &'static str, Privileges); 3] {
+fn kinds() -> [(char, &'static str, Privileges); 4] {
     [
         ('r', "table", Privileges::OF_TABLE),
         ('S', "sequence", Privileges::USAGE | Privileges::SELECT | Privileges::UPDATE),
         ('n', "schema", Privileges::USAGE | Privileges::CREATE),
+        ('f', "function", Privileges::USAGE),
     ]
 }
 
@@ -48,6 +49,15 @@ pub(super) fn edits(
     grants: bool,
 ) -> Result<Vec<Edit>> {
     let (kind, noun, all) = kinds()[match statement.target {
+        GrantTarget::Types(_) if grants => return Ok(Vec::new()),
+        GrantTarget::Types(_) => bail!(FEATURE_NOT_SUPPORTED, "REVOKE on types is not supported"),
+        GrantTarget::RoutinesIn(..)
+            if !grants && schemas.is_empty() && statement.grantees.contains(&Grantee::Public) =>
+        {
+            return Err(error!(FEATURE_NOT_SUPPORTED, "a default without EXECUTE for PUBLIC is not supported")
+                .with_hint("Use REVOKE EXECUTE ON ALL FUNCTIONS IN SCHEMA after creating them."));
+        }
+        GrantTarget::RoutinesIn(..) => 3,
         GrantTarget::SequencesIn(_) => 1,
         GrantTarget::Schemas(_) if schemas.is_empty() => 2,
         GrantTarget::Schemas(_) => bail!(INVALID_GRANT_OPERATION, "cannot use IN SCHEMA with ON SCHEMAS"),
@@ -81,6 +91,7 @@ pub(crate) fn grant_defaults(cx: &mut Context, object: &Object) -> Result<()> {
         _ if schema.is_some_and(|schema| schema.temporary) => return Ok(()),
         Object::Table(_) | Object::View(_) => 'r',
         Object::Sequence(_) => 'S',
+        Object::Function(_) => 'f',
         Object::Namespace(namespace) if !namespace.temporary => 'n',
         _ => return Ok(()),
     };

@@ -3,13 +3,14 @@
 use std::collections::BTreeSet;
 
 use lc_acl::{Directory, Edit, EditKind, Grants, PUBLIC_ROLE, Privileges, Securable};
-use lc_sql_syntax::ast::{Grant, GrantTarget, Grantee, Name, Privilege};
+use lc_sql_syntax::ast::{Grant, GrantTarget, Grantee, Name, ObjectKind, Privilege, TypeName};
 use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, bail, error};
 
 use super::defaults::is_default;
 use super::{access, change_users, check_count, edit, name_of};
-use crate::access::held_by;
+use crate::access::{column_grant_id, held_by};
+use crate::bind::resolve_type;
 use crate::context::Context;
 use crate::ddl::find_relation;
 use crate::schema::{Object, Oid};
@@ -17,6 +18,8 @@ use crate::session::DatabaseInfo;
 
 /// Half of the space that a user or role has.
 const KEPT_BYTES_MAX: usize = 4 << 10;
+/// The rest of an id names a column.
+const OBJECT_BITS: u64 = (1 << 48) - 1;
 
 /// An object that the statement names.
 struct Target {
@@ -39,9 +42,53 @@ impl Target {
             None => ("database", Privileges::CONNECT | Privileges::CREATE | Privileges::TEMPORARY),
             Some(Object::Namespace(_)) => ("schema", Privileges::USAGE | Privileges::CREATE),
             Some(Object::Sequence(_)) => ("sequence", Privileges::USAGE | Privileges::SELECT | Privileges::UPDATE),
+            Some(Object::Function(_)) if named.contains(&Privilege::Usage) => ("function", Privileges::NONE),
+            Some(Object::Function(_)) => return privileges(named, "function", Privileges::USAGE),
             Some(_) => ("table", Privileges::OF_TABLE),
         };
+        if named.contains(&Privilege::Execute) {
+            bail!(INVALID_GRANT_OPERATION, "invalid privilege type EXECUTE for {noun}");
+        }
         privileges(named, noun, all)
+    }
+
+    /// The privileges on the whole object.
+    fn granted(&self, statement: &Grant) -> Result<Privileges> {
+        let has_only_columns = statement.privileges.is_empty() && !statement.of_columns.is_empty();
+        if has_only_columns { Ok(Privileges::NONE) } else { self.privileges(&statement.privileges) }
+    }
+
+    /// Passes on the privileges on columns, with their ids. Revoking one from a table also revokes it from the columns.
+    fn add_columns(
+        &self,
+        cx: &Context,
+        statement: &Grant,
+        grants: bool,
+        mut add: impl FnMut(u64, Privileges),
+    ) -> Result<()> {
+        let all = Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::REFERENCES;
+        let (Some(object @ (Object::Table(_) | Object::View(_))), whole) = (&self.object, self.granted(statement)?)
+        else {
+            return privileges(
+                &Vec::from_iter(statement.of_columns.first().map(|_| Privilege::Select)),
+                "this object's columns",
+                Privileges::NONE,
+            )
+            .map(drop);
+        };
+        for (privilege, names) in &statement.of_columns {
+            cx.txn.require_format(Format::Level15, "a privilege on a column")?;
+            for name in names {
+                let column = &object.columns()[crate::ddl::find_column(self.name(), object.columns(), name)?];
+                add(column_grant_id(object.header(), column.id), privileges(privilege.as_slice(), "column", all)?);
+            }
+        }
+        let (directory, database) =
+            (cx.session.directory().unwrap_or_default(), Grants::database(&self.database.0, self.database.1));
+        let ids = object.columns().iter().filter(|_| !grants).map(|column| column_grant_id(object.header(), column.id));
+        let is_granted = |id: &u64| directory.grantees().any(|(_, held)| held.on(&database, *id).intersects(whole));
+        ids.filter(is_granted).for_each(|id| add(id, whole));
+        Ok(())
     }
 
     fn require_ownership(&self, cx: &Context) -> Result<()> {
@@ -103,6 +150,9 @@ pub(super) fn execute(
     grants: bool,
     is_deferred: bool,
 ) -> Result<()> {
+    if let GrantTarget::Types(names) = &statement.target {
+        return of_types(cx, names, grants);
+    }
     let (targets, mut changed, mut grantees) =
         (targets(cx, &statement.target)?, Grants::default(), statement.grantees.clone());
     let (is_public, is_upgraded) = (grantees.contains(&Grantee::Public), cx.txn.format()? >= Format::Level15);
@@ -110,8 +160,13 @@ pub(super) fn execute(
     grantees.retain(|grantee| is_upgraded || *grantee != Grantee::Public);
     for target in &targets {
         target.require_ownership(cx)?;
-        let (privileges, name) = (target.privileges(&statement.privileges)?, target.name());
-        changed.add(&Grants::database(&target.database.0, target.database.1), target.id(), privileges - unknown);
+        let (privileges, name) = (target.granted(statement)?, target.name());
+        let database = Grants::database(&target.database.0, target.database.1);
+        changed.add(&database, target.id(), privileges - unknown);
+        target.add_columns(cx, statement, grants, |id, privileges| changed.add(&database, id, privileges))?;
+        if let Some(Object::Function(function)) = target.object.as_ref().filter(|_| is_public) {
+            crate::ddl::set_public(cx, function.oid, grants)?;
+        }
         if grants && !is_upgraded && (is_public || privileges.intersects(unknown)) {
             let warning = error!(PRIVILEGE_NOT_GRANTED, "not all privileges were granted for \"{name}\"");
             cx.session.warning(warning.with_hint("CREATE, TEMPORARY and PUBLIC need format level 15."));
@@ -119,6 +174,9 @@ pub(super) fn execute(
             cx.session.warning(error!(PRIVILEGE_NOT_REVOKED, "every user of the database keeps USAGE of \"{name}\""));
         }
     }
+    // The descriptor of a function says what `PUBLIC` may do.
+    let is_for_functions = matches!(statement.target, GrantTarget::Routines(..) | GrantTarget::RoutinesIn(..));
+    grantees.retain(|grantee| !(is_for_functions && grants && *grantee == Grantee::Public));
     let edits = edits(cx, directory, &grantees, &changed, grants)?;
     change_users(cx.session, edits, is_deferred)?;
     grantees.retain(|grantee| !grants && !is_deferred && *grantee != Grantee::Public);
@@ -131,11 +189,18 @@ pub(super) fn execute(
                 access(cx.session)?.privileges_of(&name, (&target.database.0, target.database.1), Securable::DATABASE)
             }
         };
-        if held.intersects(target.privileges(&statement.privileges)?) {
+        if held.intersects(target.granted(statement)?) {
             cx.session.warning(still_held(&name, target.name()));
         }
     }
     Ok(())
+}
+
+/// Everybody may use every type.
+fn of_types(cx: &Context, names: &[Name], grants: bool) -> Result<()> {
+    let resolve = |name: &Name| resolve_type(cx, &TypeName { name: name.clone(), modifiers: Vec::new(), array: false });
+    names.iter().try_for_each(|name| resolve(name).map(drop))?;
+    if grants { Ok(()) } else { Err(Error::unsupported("REVOKE on a type")) }
 }
 
 /// At the commit, gives every role the privileges that it has on some objects of `source` for their copies in this
@@ -148,7 +213,11 @@ pub(crate) fn copy_grants(cx: &mut Context, source: &DatabaseInfo, copy_of: impl
     for name in directory.users().into_keys().chain(directory.roles().keys().map(String::as_str)) {
         let mut copies = Grants::default();
         for (_, id, held) in directory.rules(name).iter().flat_map(|it| it.grants.iter()).filter(|it| it.0 == from) {
-            copy_of(id).into_iter().for_each(|copy| copies.add(&to, copy, held));
+            let (object, column) = if is_default(id) { (id, 0) } else { (id & OBJECT_BITS, id & !OBJECT_BITS) };
+            copy_of(id)
+                .or_else(|| Some(copy_of(object)? | column))
+                .into_iter()
+                .for_each(|copy| copies.add(&to, copy, held));
         }
         edits.extend((!copies.is_empty()).then(|| edit(EditKind::Alter, name, copies.rules(true))));
     }
@@ -172,7 +241,9 @@ pub(super) fn obsolete(cx: &Context, directory: &Directory, role: &str) -> Resul
     {
         let is_gone = match database {
             Grants::CLUSTER => false,
-            _ if database == current => !living.contains(&id) && !is_default(id),
+            _ if database == current => {
+                !living.contains(&id) && !living.contains(&(id & OBJECT_BITS)) && !is_default(id)
+            }
             _ => access(cx.session)?.is_dropped(database),
         };
         if is_gone {
@@ -210,6 +281,17 @@ fn targets(cx: &Context, target: &GrantTarget) -> Result<Vec<Target>> {
             });
             of_kind.map(Object::header).filter(|it| namespaces.contains(&it.namespace)).map(|it| it.oid).collect()
         }
+        GrantTarget::Routines(kind, names) => {
+            names.iter().map(|it| crate::ddl::find_routine(cx, *kind, it)).collect::<Result<_>>()?
+        }
+        GrantTarget::RoutinesIn(kind, names) => {
+            let namespaces = names.iter().map(namespace).collect::<Result<BTreeSet<_>>>()?;
+            let all = cx.schema.objects().filter_map(|it| cx.schema.function(it.header().oid));
+            let of_kind =
+                all.filter(|it| *kind == ObjectKind::Routine || it.is_procedure == (*kind == ObjectKind::Procedure));
+            of_kind.filter(|it| namespaces.contains(&it.namespace)).map(|it| it.oid).collect()
+        }
+        GrantTarget::Types(_) => BTreeSet::new(),
         GrantTarget::Databases(names) => {
             let all = cx.session.host.databases();
             let find = |name: &String| match all.iter().find(|database| database.name == *name) {
@@ -232,7 +314,7 @@ fn set_of(privilege: Privilege) -> Privileges {
         Privilege::Truncate => Privileges::TRUNCATE,
         Privilege::References => Privileges::REFERENCES,
         Privilege::Trigger => Privileges::TRIGGER,
-        Privilege::Usage => Privileges::USAGE,
+        Privilege::Usage | Privilege::Execute => Privileges::USAGE,
         Privilege::Connect => Privileges::CONNECT,
         Privilege::Create => Privileges::CREATE,
         Privilege::Temporary => Privileges::TEMPORARY,

@@ -20,7 +20,7 @@ impl Plan {
     /// Whether each row of the result comes straight from the only step that locks rows.
     fn can_lock_on_demand(&self) -> bool {
         let (main, subplans) = (&self.program.main.node, &self.program.subplans);
-        if !self.locks || !self.writes.is_empty() || self.explain.is_some() {
+        if !self.locks || !self.writes.is_empty() || self.explain.is_some() || self.runs_code {
             return false;
         }
         let (mut node, mut has_limit) = (main, false);

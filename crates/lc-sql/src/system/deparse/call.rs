@@ -5,7 +5,7 @@ use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Result, Type};
 
 use super::{Form, Printer, Term, UNRESOLVED, list, parenthesized_if, when};
-use crate::callable::Callable;
+use crate::callable::{Callable, rank_in_path};
 
 impl Printer<'_> {
     /// The types of a function's arguments and of its result.
@@ -14,7 +14,7 @@ impl Printer<'_> {
         if types.contains(&UNRESOLVED) {
             return None;
         }
-        Callable::resolve(self.cx, call, types).ok().map(|resolved| (resolved.args, resolved.result))
+        Callable::resolve(self.cx, call, types, true).ok().map(|resolved| (resolved.args, resolved.result))
     }
 
     pub(super) fn call(&mut self, call: &Call) -> Result<Term> {
@@ -24,7 +24,7 @@ impl Printer<'_> {
             .overload(call, &args)
             .filter(|_| is_positional)
             .unwrap_or_else(|| (vec![UNRESOLVED; args.len()], UNRESOLVED));
-        if is_positional && call.name.schema.is_some() {
+        if is_positional && call.name.schema.as_deref() == Some("pg_catalog") {
             let args = Vec::from_iter(args.iter().zip(&types).map(|(arg, &ty)| self.settle(arg.clone(), ty)));
             if let Some(text) = self.standard_syntax(call, &args) {
                 return Ok(Term::new(text, ty, Form::Call));
@@ -40,7 +40,7 @@ impl Printer<'_> {
         if let Some(last) = args.last_mut() {
             last.text.insert_str(0, when(call.variadic, "VARIADIC "));
         }
-        let schema = when(call.name.schema.as_deref() == Some("information_schema"), "information_schema.");
+        let schema = self.qualifier(call).map_or(String::new(), |name| format!("{}.", quote_ident(name)));
         let mut text = format!(
             "{schema}{}({}{}{}",
             quote_ident(name),
@@ -70,6 +70,18 @@ impl Printer<'_> {
             text += &format!(" OVER {}", self.window(window)?);
         }
         Ok(Term::new(text, ty, Form::Call))
+    }
+
+    /// The function's namespace, unless the search path finds the name only there.
+    fn qualifier<'c>(&self, call: &'c Call) -> Option<&'c str> {
+        let (written, name, schema) = (call.name.schema.as_deref()?, &call.name.name, &self.cx.schema);
+        let Some(namespace) = schema.find_namespace(written) else {
+            return (written == "information_schema").then_some(written);
+        };
+        let built_in = Callable::named(name).filter_map(|it| it.0.namespace(self.cx));
+        let all = built_in.chain(schema.functions_named(name).map(|it| it.namespace));
+        let first = all.filter_map(|oid| Some((rank_in_path(self.cx, oid)?, oid))).min();
+        (first.map(|it| it.1) != Some(namespace.oid)).then_some(written)
     }
 
     /// The functions about regions, in terms that PostgreSQL has too. They are for `pg_dump`, which asks for text that

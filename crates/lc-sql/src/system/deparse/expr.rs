@@ -6,7 +6,8 @@ use lc_sql_types::{Result, Type, Value, resolve_operator};
 
 use super::query::Output;
 use super::{Form, Printer, Term, UNRESOLVED, list, names, parenthesized_if, shared_type, when};
-use crate::bind::resolve_type;
+use crate::bind::resolve_declared;
+use crate::schema::Declared;
 
 impl Printer<'_> {
     pub(super) fn exprs(&mut self, exprs: &[Expr]) -> Result<Vec<Term>> {
@@ -107,7 +108,12 @@ impl Printer<'_> {
     }
 
     fn written_cast(&mut self, operand: &Expr, ty: &TypeName) -> Result<Term> {
-        let (ty, typmod) = resolve_type(self.cx, ty)?;
+        let Declared { ty, typmod, domain } = resolve_declared(self.cx, ty)?;
+        if let Some(domain) = domain {
+            let term = self.expr(operand).map(|term| self.settle(term, ty))?;
+            let operand = parenthesized_if(!self.pretty || !term.is_closed(), &term.text);
+            return Ok(Term::new(format!("{operand}::{}", names::type_name(self.cx, domain, None)), ty, Form::Closed));
+        }
         if let (ExprKind::Array(elements), true) = (&operand.kind, ty.is_array()) {
             let elements = self.exprs(elements)?.into_iter().map(|term| self.cast(term, ty.base(), typmod)).collect();
             return Ok(self.array(ty.base(), elements));

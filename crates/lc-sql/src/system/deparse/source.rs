@@ -62,6 +62,16 @@ fn named<'a>(columns: &'a Columns, name: &str) -> Option<&'a Term> {
 }
 
 impl Printer<'_> {
+    /// Gives the outermost expression a table, which its text calls `name`, with the columns' names in that text.
+    pub(super) fn add_table(&mut self, name: &str, shown: &str, columns: Vec<(String, &Column)>) {
+        let qualified =
+            |it: &Column| Term { text: format!("{}.{}", quote_ident(shown), quote_ident(&it.name)), ..column_term(it) };
+        let own = columns.iter().map(|(name, it)| (name.clone(), qualified(it))).collect();
+        self.scope.ranges.push(Range { name: name.to_owned(), shown: shown.to_owned(), columns: own });
+        self.scope.columns = columns.into_iter().map(|(name, it)| (name, qualified(it))).collect();
+        (self.scope.printed, self.has_bare_columns) = (1, true);
+    }
+
     /// From the innermost.
     fn scopes(&self) -> impl Iterator<Item = &Scope> {
         [&self.scope].into_iter().chain(self.outer.iter().rev())
@@ -86,7 +96,12 @@ impl Printer<'_> {
             [table @ .., name] => named(&self.range(table)?.columns, name),
             [] => None,
         };
-        found.map_or_else(|| self.whole_row(parts), |term| Ok(Term { hidden: false, ..term.clone() }))
+        let Some(term) = found else { return self.whole_row(parts) };
+        let text = match &term.form {
+            Form::Column(name) if self.has_bare_columns && self.outer.is_empty() => quote_ident(name).into(),
+            _ => term.text.clone(),
+        };
+        Ok(Term { text, hidden: false, ..term.clone() })
     }
 
     pub(super) fn whole_row(&self, parts: &[String]) -> Result<Term> {

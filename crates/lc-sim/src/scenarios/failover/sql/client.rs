@@ -125,7 +125,7 @@ impl Client {
         let Err(error) = outcome else { return true };
         let is_placed = PLACEMENT_REFUSALS.contains(&error.state) && self.fiber.world().sql().is_restricted();
         self.check("errors", is_placed || EXPECTED.contains(&error.state), || error.to_string());
-        self.fiber.world().sim.count_refusal(error.state.code());
+        self.fiber.world().sim.count_refusal(error.state.known_code().unwrap_or("other"));
         self.roll_back();
         self.fiber.sleep(ms(100));
         false

@@ -1,0 +1,138 @@
+//! The queue of `NOTIFY` in each partition. It is an ordinary map, so it commits, replicates and fails over with the rows.
+//!
+//! A transaction buffers its notifications like writes, so savepoints cover them. Its commit numbers them under the
+//! queue's lock. docs/formats/sql-storage.md has the bytes.
+
+use std::collections::BTreeSet;
+
+use bytes::{Buf, Bytes};
+use lc_sql_types::{Result, error};
+
+use super::{Snapshot, Transaction};
+use crate::{Change, LockMode, LockName, LockWait, Partition, Partitions, StorageId, Write, state};
+
+/// How long a notification stays for the listeners that lag.
+const KEPT_MS: u64 = 600_000;
+/// A commit removes this many more expired notifications than it adds.
+const EXTRA_REMOVALS: u64 = 16;
+const REMOVALS_MAX: u64 = 10_000;
+const FORMAT: u8 = 1;
+/// The key of the [`Bounds`].
+const BOUNDS: &[u8] = b"b";
+/// The first bytes of the other keys.
+const NUMBERED: u8 = b'n';
+const PENDING: u8 = b'p';
+
+impl StorageId {
+    const NOTIFICATIONS: StorageId = StorageId(7);
+}
+
+/// The queue has the numbers from `first` up to, but not including, `end`.
+#[derive(Clone, Copy, Default)]
+struct Bounds {
+    first: u64,
+    end: u64,
+}
+
+/// A committed notification.
+pub struct Notification {
+    /// Unix ms, at its commit.
+    pub time_ms: u64,
+    /// What was passed to [`Transaction::notify`].
+    pub message: Bytes,
+}
+
+fn queue(partition: Partition) -> StorageId {
+    StorageId::NOTIFICATIONS.in_partition(partition)
+}
+
+impl Transaction {
+    /// Adds a message at the commit, unless the transaction has an equal one. `order` must grow with each call.
+    pub fn notify(&self, partition: Partition, order: u64, message: &[u8]) -> Result<()> {
+        self.put(queue(partition), &state::key(PENDING, order), message)
+    }
+
+    /// The number that the next notification gets, as far as this node knows.
+    pub fn end_of_notifications(&self, partition: Partition) -> Result<u64> {
+        self.bounds(partition).map(|bounds| bounds.end)
+    }
+
+    /// `None` if it has expired.
+    pub fn notification(&self, partition: Partition, number: u64) -> Result<Option<Notification>> {
+        let Some(value) = self.get(&Snapshot::latest(), queue(partition), &state::key(NUMBERED, number))? else {
+            return Ok(None);
+        };
+        let mut message = fields(value, 8)?;
+        Ok(Some(Notification { time_ms: message.get_u64(), message }))
+    }
+
+    /// The number of the oldest notification that has not expired.
+    pub fn first_notification(&self, partition: Partition) -> Result<u64> {
+        self.bounds(partition).map(|bounds| bounds.first)
+    }
+
+    fn bounds(&self, partition: Partition) -> Result<Bounds> {
+        let Some(value) = self.get(&Snapshot::latest(), queue(partition), BOUNDS)? else {
+            return Ok(Bounds::default());
+        };
+        fields(value, 16).map(|mut it| Bounds { first: it.get_u64(), end: it.get_u64() })
+    }
+
+    /// The commit calls it once, after all writes.
+    pub(super) fn number_notifications(&self) -> Result<()> {
+        let queues = Vec::from_iter(self.buffer.borrow().storages().filter(|id| id.base() == StorageId::NOTIFICATIONS));
+        for storage in queues {
+            let (pending, mut seen) = (self.buffer.borrow_mut().take(storage).unwrap_or_default(), BTreeSet::new());
+            let messages =
+                pending.changes(storage).filter_map(|change| change.value).filter(|message| seen.insert(*message));
+            let messages = Vec::from_iter(messages);
+            self.lock(LockName::key(storage, BOUNDS), LockMode::Exclusive, LockWait::Wait)?;
+            self.append(storage.partition(), &messages, messages.len() as u64 + EXTRA_REMOVALS)?;
+        }
+        Ok(())
+    }
+
+    /// At a partition's primary: removes expired notifications, so that an idle database does not keep its last ones.
+    pub(super) fn expire_notifications(&self, partition: Partition) -> Result<()> {
+        let lock = || {
+            self.lock_local(partition, LockName::key(queue(partition), BOUNDS), LockMode::Exclusive, LockWait::NoWait)
+        };
+        if self.has_expired(partition, self.bounds(partition)?)? && lock()? {
+            self.append(partition, &[], REMOVALS_MAX)?;
+            let writes = self.buffer.borrow_mut().take_all();
+            self.write_early(partition, Write::Commit(&writes.changes(Partitions::NONE)))?;
+        }
+        Ok(())
+    }
+
+    fn has_expired(&self, partition: Partition, Bounds { first, end }: Bounds) -> Result<bool> {
+        let cutoff_ms = self.storage.borrow().wall_ms().saturating_sub(KEPT_MS);
+        Ok(first < end && self.notification(partition, first)?.is_none_or(|it| it.time_ms < cutoff_ms))
+    }
+
+    /// Needs the lock of the queue.
+    fn append(&self, partition: Partition, messages: &[&[u8]], removals_max: u64) -> Result<()> {
+        let storage = queue(partition);
+
+        let write = |key: &[u8], value: Option<&[u8]>| self.buffer.borrow_mut().write(Change { storage, key, value });
+        let (mut bounds, time_ms) = (self.bounds(partition)?, self.storage.borrow().wall_ms());
+        let limit = bounds.first + removals_max;
+        while bounds.first < limit && self.has_expired(partition, bounds)? {
+            write(&state::key(NUMBERED, bounds.first), None);
+            bounds.first += 1;
+        }
+        for message in messages {
+            write(&state::key(NUMBERED, bounds.end), Some(&[&[FORMAT][..], &time_ms.to_be_bytes(), message].concat()));
+            bounds.end += 1;
+        }
+        write(BOUNDS, Some(&[&[FORMAT][..], &bounds.first.to_be_bytes(), &bounds.end.to_be_bytes()].concat()));
+        Ok(())
+    }
+}
+
+fn fields(value: Bytes, bytes_min: usize) -> Result<Bytes> {
+    match value.split_first() {
+        Some((&FORMAT, rest)) if rest.len() >= bytes_min => Ok(value.slice(1..)),
+        _ => Err(error!(DATA_CORRUPTED, "a stored notification has a format that this release cannot read")),
+    }
+}

@@ -1,0 +1,112 @@
+//! The names that a statement in stored code sees besides its columns. Each variable is a parameter of the plan.
+
+use std::collections::BTreeMap;
+
+use lc_sql_syntax::ast::plpgsql::Conflict;
+use lc_sql_types::{Result, SqlState, Type, bail, error};
+
+use super::scope::Range;
+use super::{Binder, Output};
+use crate::plan::node::{Functions, Node, Step};
+use crate::plan::{Expr, Fields, Op};
+use crate::schema::Column;
+
+#[derive(Default)]
+pub(crate) struct Names {
+    /// Innermost first.
+    pub variables: Vec<Variable>,
+    /// The present fields of the variables of type `record`, by slot.
+    pub fields: BTreeMap<usize, Fields>,
+    pub conflict: Conflict,
+    /// The names of the old and the new transition table, and the columns of both.
+    pub transitions: ([Option<String>; 2], Vec<Column>),
+}
+
+pub(crate) struct Variable {
+    /// That of its block, or the function's name.
+    pub label: String,
+    pub name: String,
+    pub slot: usize,
+}
+
+impl Binder<'_, '_> {
+    fn visible_names(&self) -> Option<&Names> {
+        self.names.as_deref().filter(|_| self.views.is_empty())
+    }
+
+    pub(super) fn variable_in_slot(&mut self, slot: usize) -> Result<Expr> {
+        self.effects.variables.insert(slot);
+        Ok(Expr::new(Op::Parameter(slot), vec![], self.parameters[slot]))
+    }
+
+    /// The variable with which a dotted name begins, and the rest of that name.
+    fn find_variable<'n>(&self, names: &'n [String]) -> Option<(usize, &'n [String])> {
+        self.visible_names()?.variables.iter().find_map(|Variable { label, name, slot }| match names {
+            [first, second, rest @ ..] if first == label && second == name => Some((*slot, rest)),
+            [first, rest @ ..] if first == name && (rest.is_empty() || self.parameters[*slot].is_row()) => {
+                Some((*slot, rest))
+            }
+            _ => None,
+        })
+    }
+
+    /// The variable or field that a name means, given the outcome of the search for a column.
+    pub(super) fn variable_instead(
+        &mut self,
+        names: &[String],
+        found: &Result<Option<Output>>,
+    ) -> Result<Option<Expr>> {
+        let Some((slot, rest @ ([] | [_]))) = self.find_variable(names) else { return Ok(None) };
+        let is_column = match found {
+            Ok(column) => column.is_some() || names.len() == 1 && self.find_range(names).is_ok(),
+            Err(error) => error.state != SqlState::UNDEFINED_TABLE,
+        };
+        let (variable, conflict) = (self.variable_in_slot(slot)?, self.visible_names().map(|it| it.conflict));
+        let value = match rest {
+            [field] => self.field_of_variable(variable, &names[names.len() - 2], field),
+            _ => Ok(variable),
+        };
+        match conflict {
+            _ if is_column && value.is_err() => Ok(None),
+            Some(Conflict::UseColumn) if is_column => Ok(None),
+            Some(Conflict::Error) if is_column => {
+                Err(error!(AMBIGUOUS_COLUMN, "column reference \"{}\" is ambiguous", names.join("."))
+                    .with_detail("It could refer to either a PL/pgSQL variable or a table column."))
+            }
+            _ => value.map(Some),
+        }
+    }
+
+    fn field_of_variable(&mut self, record: Expr, name: &str, field: &str) -> Result<Expr> {
+        match self.fields_of(&record) {
+            None => Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "record \"{name}\" is not assigned yet")
+                .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")),
+            Some(fields) if fields.iter().any(|it| it.0 == field) => self.field(record, field),
+            Some(_) => bail!(UNDEFINED_COLUMN, "record \"{name}\" has no field \"{field}\""),
+        }
+    }
+
+    /// The record of `name.*`, unless a table has that name.
+    pub(super) fn variable_for_range(&mut self, names: &[String]) -> Result<Option<Expr>> {
+        match self.find_variable(names).filter(|(slot, rest)| rest.is_empty() && self.parameters[*slot].is_row()) {
+            Some((slot, _)) if self.find_range(names).is_err() => self.variable_in_slot(slot).map(Some),
+            _ => Ok(None),
+        }
+    }
+
+    pub(super) fn transition_table(&mut self, name: &str) -> Option<(Node, Range)> {
+        let (names, columns) = &self.visible_names()?.transitions;
+        let (side, columns) = (names.iter().position(|it| it.as_deref() == Some(name))?, columns.clone());
+        let first = self.allocate(columns.len());
+        let output = |(column, slot): (&Column, usize)| Output {
+            is_hidden: column.hidden,
+            ..Output::new(&column.name, Expr::slot(slot, column.ty).with_typmod(column.typmod))
+        };
+        let calls = vec![(
+            Expr::new(Op::Transition(side == 1), vec![], Type::RECORD),
+            (first..first + columns.len()).collect(),
+        )];
+        let node = Node::default().then(Step::Functions(Functions { calls, ordinality: None }));
+        Some((node, Range::new(name, columns.iter().zip(first..).map(output).collect())))
+    }
+}

@@ -1,0 +1,57 @@
+//! The catalogs of extensions. Their types and functions are built in.
+
+use lc_sql_types::Result;
+
+use super::scan::Rows;
+use super::{PG_CATALOG, SYSTEM_OWNER};
+use crate::schema::Oid;
+
+/// Every database has it, so it has no descriptor.
+pub(crate) const PLPGSQL: &str = "plpgsql";
+const PLPGSQL_OID: Oid = 13567;
+
+/// The name, version and description of each extension that can be created.
+pub(crate) const EXTENSIONS: [(&str, &str, &str); 5] = [
+    (PLPGSQL, "1.0", "PL/pgSQL procedural language"),
+    ("citext", "1.6", "data type for case-insensitive character strings"),
+    ("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
+    ("pgcrypto", "1.3", "cryptographic functions"),
+    ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
+];
+
+fn is_installed(rows: &Rows, name: &str) -> bool {
+    name == PLPGSQL || rows.cx.schema.extension(name).is_some()
+}
+
+pub(super) fn installed(rows: &mut Rows) -> Result<()> {
+    for (name, version, _) in EXTENSIONS {
+        let found = rows.cx.schema.extension(name).map(|it| (it.oid, it.namespace, rows.cx.session.owner_of(it)));
+        if let Some((oid, namespace, owner)) =
+            found.or((name == PLPGSQL).then_some((PLPGSQL_OID, PG_CATALOG, SYSTEM_OWNER)))
+        {
+            row! { rows;
+                oid: oid, extname: name, extowner: rows.owner(owner), extnamespace: namespace,
+                extrelocatable: name != PLPGSQL, extversion: version,
+            }
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn available(rows: &mut Rows) -> Result<()> {
+    for (name, version, comment) in EXTENSIONS {
+        let installed = is_installed(rows, name).then_some(version);
+        row! { rows; name: name, default_version: version, installed_version: installed, comment: comment }
+    }
+    Ok(())
+}
+
+pub(super) fn versions(rows: &mut Rows) -> Result<()> {
+    for (name, version, comment) in EXTENSIONS {
+        row! { rows;
+            name: name, version: version, installed: is_installed(rows, name), superuser: false, trusted: true,
+            relocatable: name != PLPGSQL, schema: (name == PLPGSQL).then_some("pg_catalog"), comment: comment,
+        }
+    }
+    Ok(())
+}

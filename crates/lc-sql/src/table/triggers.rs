@@ -1,0 +1,204 @@
+//! When triggers fire. A writer fires those before a change at once, and queues those after it with its checks.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use lc_sql_syntax::ast::{Event, Timing, TriggerMode};
+use lc_sql_txn::{Partition, Partitions};
+use lc_sql_types::{Result, Value};
+
+use super::check_queue::{Check, CheckKind};
+use super::{Writer, locked_schema, rules};
+use crate::code::{self, Firing};
+use crate::context::Context;
+use crate::exec::StoredRows;
+use crate::schema::{ColumnId, Object, Oid, Table, Trigger};
+
+/// One kind of change that a statement makes to a table with triggers, itself or through cascades.
+pub(crate) struct StatementEvent {
+    table: Arc<Table>,
+    event: Event,
+    assigned: RefCell<Vec<ColumnId>>,
+    /// The old and the new rows, if a trigger has that transition table.
+    pub rows: [RefCell<StoredRows>; 2],
+    /// Where these rows are stored.
+    partitions: RefCell<Partitions>,
+}
+
+/// A change for which a trigger is still to fire.
+#[derive(Clone)]
+pub(super) struct RowEvent {
+    pub old: Option<Vec<Value>>,
+    pub new: Option<Vec<Value>>,
+    pub partition: Partition,
+}
+
+fn event_of<T, U>(old: &Option<T>, new: &Option<U>) -> Event {
+    match (old, new) {
+        (None, _) => Event::Insert,
+        (_, None) => Event::Delete,
+        _ => Event::Update,
+    }
+}
+
+impl Trigger {
+    fn applies(
+        &self,
+        cx: &Context,
+        (timing, event, for_each_row): (Timing, Event, bool),
+        assigned: &[ColumnId],
+    ) -> bool {
+        let own_mode = if cx.session.settings.is_replica { TriggerMode::Replica } else { TriggerMode::Origin };
+        (self.timing, self.for_each_row) == (timing, for_each_row)
+            && self.events.contains(&event)
+            && (self.mode == own_mode || self.mode == TriggerMode::Always)
+            && (event != Event::Update
+                || self.columns.is_empty()
+                || self.columns.iter().any(|it| assigned.contains(it)))
+    }
+}
+
+impl Writer {
+    /// Announces a kind of change, and fires its `BEFORE` triggers for the statement unless that has happened.
+    pub fn begin(&mut self, cx: &mut Context, event: Event, assigned: impl Iterator<Item = usize>) -> Result<()> {
+        if cx.session.code.is_running() && event != Event::Insert {
+            cx.session.code.count_change(self.table.oid);
+        }
+        if self.table.triggers.is_empty() {
+            return Ok(());
+        } else if event == Event::Update {
+            self.assigned = assigned.map(|at| self.table.columns[at].id).collect();
+            let follows = |it: &&crate::schema::Column| {
+                it.expression()
+                    .is_some_and(|from| it.is_generated() && from.columns.iter().any(|id| self.assigned.contains(id)))
+            };
+            self.assigned.extend(Vec::from_iter(self.table.columns.iter().filter(follows).map(|it| it.id)));
+        }
+        if let Some(known) = statement_event(cx, self.table.oid, event) {
+            let mut all = known.assigned.borrow_mut();
+            let added = Vec::from_iter(self.assigned.iter().filter(|id| !all.contains(id)));
+            all.extend(added);
+            return Ok(());
+        }
+        let (table, assigned, (rows, partitions)) =
+            (self.table.clone(), self.assigned.clone().into(), Default::default());
+        let event = Rc::new(StatementEvent { table, event, assigned, rows, partitions });
+        cx.session.attempt.events.push(event.clone());
+        event.fire(cx, Timing::Before)
+    }
+
+    /// Fires the `BEFORE` or `INSTEAD OF` triggers of a row. They can change the new row. False if one has skipped it.
+    #[inline]
+    pub fn before_row(&self, cx: &mut Context, old: Option<&[Value]>, new: Option<&mut [Value]>) -> Result<bool> {
+        if self.table.triggers.is_empty() { Ok(true) } else { self.fire_before_row(cx, old, new) }
+    }
+
+    fn fire_before_row(&self, cx: &mut Context, old: Option<&[Value]>, mut new: Option<&mut [Value]>) -> Result<bool> {
+        let (table, event) = (&*self.table, event_of(&old, &new));
+        let timing = if table.partitions.is_empty() { Timing::InsteadOf } else { Timing::Before };
+        for (at, trigger) in table.triggers.iter().enumerate() {
+            if !trigger.applies(cx, (timing, event, true), &self.assigned)
+                || !self.meets_condition(cx, at, old, new.as_deref())?
+            {
+                continue;
+            }
+            let stored = old.into_iter().chain(new.as_deref()).filter(|_| timing == Timing::Before);
+            let partitions = stored.filter_map(|row| table.partition_of_row(row).ok()).collect();
+            let firing = Firing { table, trigger, event, old, new: new.as_deref(), partitions, statement: None };
+            let Value::Record(returned) = code::fire(cx, &firing)? else { return Ok(false) };
+            let places = new.iter_mut().flat_map(|row| row.iter_mut().zip(&table.columns)).filter(|it| !it.1.hidden);
+            places.zip(&returned.values).for_each(|((place, _), value)| place.clone_from(value));
+        }
+        Ok(true)
+    }
+
+    fn meets_condition(
+        &self,
+        cx: &mut Context,
+        at: usize,
+        old: Option<&[Value]>,
+        new: Option<&[Value]>,
+    ) -> Result<bool> {
+        let Some(condition) = &self.rules.conditions[at] else { return Ok(true) };
+        // A condition reads only the rows that its events have.
+        let row = [old.or(new).unwrap_or_default(), new.unwrap_or_default()].concat();
+        Ok(condition.eval(cx, &row)? == Value::Bool(true))
+    }
+
+    /// Queues the `AFTER` triggers of a row that has been stored, and adds it to the transition tables.
+    pub(super) fn after_row(
+        &mut self,
+        cx: &mut Context,
+        partition: Partition,
+        old: Option<&[Value]>,
+        new: Option<&[Value]>,
+    ) -> Result<()> {
+        let (event, mut is_kept) = (event_of(&old, &new), [false; 2]);
+        for (at, trigger) in self.table.triggers.iter().enumerate() {
+            if trigger.events.contains(&event) {
+                is_kept = [is_kept[0] || trigger.old_table.is_some(), is_kept[1] || trigger.new_table.is_some()];
+            }
+            if trigger.applies(cx, (Timing::After, event, true), &self.assigned)
+                && self.meets_condition(cx, at, old, new)?
+            {
+                let row = RowEvent { old: old.map(<[_]>::to_vec), new: new.map(<[_]>::to_vec), partition };
+                self.queue.push(cx, Check { constraint: trigger.oid, kind: CheckKind::Trigger(row) })?;
+            }
+        }
+        for (side, row) in [old, new].into_iter().enumerate().filter(|(side, _)| is_kept[*side]) {
+            if let Some((statement, row)) = statement_event(cx, self.table.oid, event).zip(row) {
+                *statement.partitions.borrow_mut() |= partition;
+                statement.rows[side].borrow_mut().push(cx, row)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn statement_event(cx: &Context, table: Oid, event: Event) -> Option<Rc<StatementEvent>> {
+    cx.session.attempt.events.iter().find(|it| (it.table.oid, it.event) == (table, event)).cloned()
+}
+
+impl StatementEvent {
+    fn fire(self: &Rc<Self>, cx: &mut Context, timing: Timing) -> Result<()> {
+        let (table, event, rules) = (&*self.table, self.event, rules(cx, &self.table)?);
+        for (trigger, condition) in table.triggers.iter().zip(&rules.conditions) {
+            if trigger.applies(cx, (timing, event, false), &self.assigned.borrow())
+                && condition.as_ref().map_or(Ok(Value::Bool(true)), |it| it.eval(cx, &[]))? == Value::Bool(true)
+            {
+                let (partitions, statement) = (*self.partitions.borrow(), Some(self.clone()));
+                code::fire(cx, &Firing { table, trigger, event, old: None, new: None, partitions, statement })?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Does nothing if the trigger has been dropped.
+pub(super) fn fire_after_row(
+    cx: &mut Context,
+    trigger: Oid,
+    RowEvent { old, new, partition }: &RowEvent,
+) -> Result<()> {
+    let (schema, event) = (locked_schema(cx)?, event_of(old, new));
+    let Some((Object::Table(table), trigger)) = schema.trigger(trigger) else { return Ok(()) };
+    let statement = statement_event(cx, table.oid, event);
+    let partitions = statement
+        .as_ref()
+        .map(|it| *it.partitions.borrow())
+        .filter(|_| trigger.old_table.is_some() || trigger.new_table.is_some());
+    let (old, new, partitions) = (old.as_deref(), new.as_deref(), partitions.unwrap_or_default() | *partition);
+    code::fire(cx, &Firing { table, trigger, event, old, new, partitions, statement }).map(drop)
+}
+
+/// Ends a statement, after the checks and cascades of all its writers.
+pub(crate) fn fire_after_statement(cx: &mut Context) -> Result<()> {
+    std::mem::take(&mut cx.session.attempt.events).iter().rev().try_for_each(|event| event.fire(cx, Timing::After))
+}
+
+/// For a statement without a writer.
+pub(crate) fn fire_for_statement(cx: &mut Context, table: &Arc<Table>, timing: Timing, event: Event) -> Result<()> {
+    let (assigned, rows, partitions) = Default::default();
+    Rc::new(StatementEvent { table: table.clone(), event, assigned, rows, partitions }).fire(cx, timing)
+}

@@ -1,0 +1,88 @@
+-- Functions, procedures and aggregates in SQL: definitions, calls and dependencies.
+CREATE TABLE item (id int PRIMARY KEY, name text, price numeric(6,2));
+INSERT INTO item VALUES (1, 'a', 1.5), (2, 'b', 2.5), (3, NULL, 4);
+CREATE FUNCTION plus(a int, b int DEFAULT 10) RETURNS int LANGUAGE sql IMMUTABLE STRICT AS 'SELECT a + $2';
+SELECT plus(1), plus(1, 2), plus(b => 1, a => 5), plus(NULL), public.plus('3');
+SELECT plus();
+CREATE FUNCTION plus(a int, b int) RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE OR REPLACE FUNCTION plus(a int, b int DEFAULT 10) RETURNS text LANGUAGE sql AS 'SELECT 1::text';
+CREATE OR REPLACE FUNCTION plus(x int, b int DEFAULT 10) RETURNS int LANGUAGE sql AS 'SELECT 1';
+CREATE FUNCTION plus(a text, b text) RETURNS text LANGUAGE sql RETURN a || b;
+SELECT plus('a'::text, 'b');
+DROP FUNCTION plus;
+CREATE FUNCTION wrong() RETURNS int LANGUAGE sql AS 'SELECT now()';
+CREATE FUNCTION wrong() RETURNS int LANGUAGE sql AS 'SELECT 1, 2';
+CREATE FUNCTION wrong() RETURNS int AS 'SELECT 1';
+CREATE FUNCTION wrong() RETURNS anyelement LANGUAGE sql AS 'SELECT 1';
+CREATE FUNCTION wrong() RETURNS int LANGUAGE cobol AS 'SELECT 1';
+CREATE FUNCTION cheap(most numeric) RETURNS SETOF item LANGUAGE sql STABLE AS $$ SELECT * FROM item WHERE price <= most $$;
+SELECT * FROM cheap(3);
+SELECT cheap(2), (cheap(2)).name;
+SELECT i.id, c.id FROM item i, cheap(i.price) c;
+SELECT * FROM cheap(3) WITH ORDINALITY;
+CREATE FUNCTION bounds(OUT low numeric, OUT high numeric) LANGUAGE sql AS 'SELECT min(price), max(price) FROM item';
+SELECT *, bounds() FROM bounds();
+CREATE FUNCTION pairs(n int) RETURNS TABLE (a int, b text) LANGUAGE sql AS 'SELECT i, i::text FROM generate_series(1, n) i';
+SELECT b, a FROM pairs(2);
+CREATE FUNCTION any_record() RETURNS record LANGUAGE sql AS $$ SELECT 1, 'x'::text $$;
+SELECT * FROM any_record() AS (a int, b text);
+CREATE FUNCTION first_of(anyarray) RETURNS anyelement LANGUAGE sql AS 'SELECT $1[1]';
+SELECT first_of(ARRAY[4, 5]), first_of(ARRAY['x']);
+CREATE FUNCTION total(VARIADIC n int[]) RETURNS bigint LANGUAGE sql AS 'SELECT sum(i) FROM unnest(n) i';
+SELECT total(1, 2, 3), total(VARIADIC ARRAY[4, 5]);
+CREATE FUNCTION label(item) RETURNS text LANGUAGE sql AS $$ SELECT $1.id || ':' || $1.name $$;
+SELECT label(i), label(i.*) FROM item i;
+CREATE FUNCTION add_item(n int) RETURNS int LANGUAGE sql AS $$ INSERT INTO item VALUES (n); SELECT count(*)::int FROM item $$;
+SELECT add_item(i) FROM generate_series(4, 5) i;
+SELECT add_item(i) FROM (VALUES (6), (1)) v (i);
+SELECT count(*) FROM item;
+CREATE FUNCTION fact(n int) RETURNS bigint LANGUAGE sql AS 'SELECT CASE WHEN n < 2 THEN 1 ELSE n * fact(n - 1) END';
+SELECT fact(10);
+CREATE FUNCTION endless(n int) RETURNS int LANGUAGE sql AS 'SELECT endless(n + 1) + 1';
+SELECT endless(1);
+CREATE FUNCTION zone() RETURNS text LANGUAGE sql SET timezone = 'Asia/Tokyo' AS $$ SELECT current_setting('timezone') $$;
+SELECT zone(), current_setting('timezone') = 'Asia/Tokyo';
+CREATE PROCEDURE rename_item(n int, INOUT old text DEFAULT NULL) LANGUAGE sql AS $$ UPDATE item SET name = 'new' WHERE id = n RETURNING name $$;
+CALL rename_item(1);
+SELECT rename_item(1);
+CALL plus(1);
+-- Definitions use functions, and follow their names.
+CREATE SCHEMA other;
+CREATE TABLE uses (a int DEFAULT plus(1) CHECK (plus(a) > 0), b int GENERATED ALWAYS AS (plus(a, a)) STORED);
+CREATE INDEX ON uses (plus(a));
+CREATE INDEX ON uses (add_item(a));
+CREATE VIEW shown AS SELECT plus(a) AS p FROM uses;
+ALTER FUNCTION plus(int, int) RENAME TO sum_of;
+ALTER FUNCTION sum_of SET SCHEMA other;
+INSERT INTO uses DEFAULT VALUES RETURNING *;
+INSERT INTO uses VALUES (-20);
+TABLE shown;
+SELECT pg_get_viewdef('shown'), pg_get_indexdef('uses_plus_idx'::regclass);
+DROP FUNCTION other.sum_of;
+DROP FUNCTION other.sum_of CASCADE;
+SELECT * FROM uses;
+DROP TABLE item;
+DROP FUNCTION IF EXISTS missing(int), missing2, missing3(no_type);
+DROP FUNCTION missing(int);
+DROP PROCEDURE fact(int);
+-- Aggregates.
+CREATE FUNCTION join_step(text, text) RETURNS text LANGUAGE sql STRICT AS $$ SELECT $1 || '+' || $2 $$;
+CREATE AGGREGATE joined(text) (SFUNC = join_step, STYPE = text, FINALFUNC = upper);
+SELECT joined(name ORDER BY id DESC), joined(name) FILTER (WHERE false) FROM item;
+SELECT id, joined(name) OVER (ORDER BY id) FROM item;
+CREATE AGGREGATE collected(anycompatible) (SFUNC = array_append, STYPE = anycompatiblearray, INITCOND = '{}');
+SELECT id % 2, collected(id ORDER BY id) FROM item GROUP BY 1;
+-- The catalog.
+COMMENT ON FUNCTION fact(int) IS 'n!';
+SELECT obj_description('fact'::regproc, 'pg_proc'), 'pairs(int4)'::regprocedure;
+SELECT proname, prokind, provolatile, proisstrict, proretset, pronargs, pronargdefaults, proargnames, proargmodes, proconfig,
+    prorettype::regtype, pg_get_function_arguments(oid), pg_get_function_result(oid), procost, prorows
+    FROM pg_proc WHERE pronamespace = 'public'::regnamespace;
+SELECT pg_get_functiondef(oid) FROM pg_proc WHERE pronamespace = 'public'::regnamespace AND prokind <> 'a' AND prosqlbody IS NULL;
+SELECT routine_name, routine_type, data_type, type_udt_name, is_deterministic FROM information_schema.routines WHERE routine_schema = 'public';
+SELECT ordinal_position, parameter_mode, parameter_name, data_type, parameter_default FROM information_schema.parameters WHERE specific_schema = 'public';
+-- Functions that such code often calls.
+SELECT parse_ident(' A . "b"".C" '), parse_ident('f(int)', false), int8send(1), uuid_send('00112233445566778899aabbccddeeff');
+SELECT parse_ident('a.');
+SELECT parse_ident('a b');
+SELECT current_query(), pg_relation_is_updatable('item', true), has_table_privilege(relowner, oid, 'select') FROM pg_class WHERE relname = 'item';

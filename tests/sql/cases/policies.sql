@@ -1,0 +1,23 @@
+-- The definitions of policies. test_row_security.py has their effects, which need users.
+CREATE TABLE member (team int, name text);
+CREATE TABLE doc (id int, team int, owner text);
+ALTER TABLE doc ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY;
+CREATE POLICY own ON doc USING (owner = current_user) WITH CHECK (id > 0);
+CREATE POLICY of_team ON doc AS RESTRICTIVE FOR SELECT USING (team IN (SELECT m.team FROM member m WHERE m.name = doc.owner));
+CREATE POLICY own ON doc;
+CREATE POLICY wrong ON doc FOR INSERT USING (true);
+CREATE POLICY wrong ON doc TO nobody_at_all USING (true);
+ALTER POLICY own ON doc USING (team = current_setting('app.team')::int);
+ALTER TABLE doc RENAME team TO crew;
+ALTER TABLE doc RENAME TO paper;
+ALTER POLICY own ON paper RENAME TO mine;
+SELECT tablename, policyname, permissive, roles, cmd, qual, with_check FROM pg_policies;
+SELECT polname, polcmd, polroles, pg_get_expr(polqual, polrelid, true) FROM pg_policy;
+SELECT relrowsecurity, relforcerowsecurity FROM pg_class WHERE relname = 'paper';
+ALTER TABLE paper ALTER crew TYPE bigint;
+ALTER TABLE paper DROP id;
+DROP TABLE member;
+DROP TABLE member CASCADE;
+DROP POLICY mine ON paper;
+DROP POLICY mine ON paper;
+SELECT count(*) FROM pg_policies;

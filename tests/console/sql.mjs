@@ -53,7 +53,8 @@ async function blockedStatementIsCancelled(page, world) {
   const refreshUntil = async (/** @type {import("playwright-core").Locator} */ wanted) => {
     for (let tries = 0; tries < 20 && !(await wanted.isVisible()); tries++) {
       await page.getByRole("button", { name: "Refresh" }).click();
-      await page.waitForTimeout(1000);
+      // A look takes several round trips, and another click would discard it.
+      await wanted.waitFor({ timeout: 5000 }).catch(() => {});
     }
   };
   const [holding, waiting] = [rowOf(page, "Sessions", "pg_sleep"), rowOf(page, "Sessions", "DELETE FROM")];
@@ -63,7 +64,9 @@ async function blockedStatementIsCancelled(page, world) {
   const waiter = send("DELETE FROM products");
   await refreshUntil(waiting.filter({ hasText: pid }));
   await waiting.filter({ hasText: pid }).getByRole("button", { name: "Cancel" }).click();
-  hold((await waiter).error?.code === "57014", "a blocked statement names its blocker, and can be cancelled");
+  const answer = await waiter;
+  const claim = `a blocked statement names its blocker, and can be cancelled: ${JSON.stringify(answer)}`;
+  hold(answer.error?.code === "57014", claim);
   await holding.getByRole("button", { name: "Cancel" }).click();
   await holder;
 }

@@ -115,7 +115,7 @@ def test_a_grant_follows_its_table_and_ends_with_it(regional_cluster, shop, user
     admin.execute(f"GRANT INSERT, UPDATE ON t TO {name}")
     assert f"{name}=aw/default" in shop.run("psql", "-c", r"\dp t")
     assert f"GRANT INSERT,UPDATE ON TABLE public.t TO {name};" in shop.run("pg_dump", "-s")
-    assert value(admin, "SELECT count(*) FROM information_schema.table_privileges") == 2
+    assert value(admin, "SELECT count(*) FROM information_schema.table_privileges WHERE grantee <> current_user") == 2
     admin.execute("ALTER TABLE t RENAME TO u; ALTER TABLE u ALTER n TYPE bigint; CREATE TABLE t (id int)")
     ann.execute("INSERT INTO u VALUES (2)")
     assert (failure(ann, "INSERT INTO t VALUES (2)"), outcome(ann, "UPDATE u SET n = 100")) == ("42501", "23514 None")

@@ -35,6 +35,20 @@ def test_an_append_is_not_replayed_before_an_earlier_one(cluster: Cluster) -> No
     assert cluster.redis("us-east").lrange("t:queue", 0, -1) == ["a", "b"]
 
 
+def test_a_write_is_either_replayed_or_dropped(cluster: Cluster) -> None:
+    strand(cluster, lambda eu: [eu.incr("t:count") for _ in range(6)], 6)
+    cluster.wait_converged()
+    replayed = 0
+    with ThreadPoolExecutor(1) as pool:
+        for number, write in enumerate(cluster.json("stranded", "list")["writes"]):
+            path, nodes = f"/v1/stranded-writes/t/{write['id']}", ["us-east", "ap-northeast", "eu-west"]
+            replay = pool.submit(cluster.http, "POST", f"{path}/replay", node=nodes[number % 3])
+            dropped = cluster.http("DELETE", path, node=nodes[(number + 1) % 3])[0]
+            assert sorted([replay.result()[0], dropped]) == [200, 404]
+            replayed += dropped == 404
+    assert cluster.redis("us-east").get("t:count") == str(replayed)
+
+
 def test_writes_are_listed_as_commands_in_pages_and_only_within_the_placement(cluster: Cluster) -> None:
     def write(eu: redis.Redis) -> None:
         eu.rpush("t:queue", "first job")
@@ -132,7 +146,7 @@ def test_replay_keeps_values_that_are_written_while_it_runs(cluster: Cluster, no
         for listed in cluster.json("stranded", "list")["writes"]:
             replay = pool.submit(cluster.http, "POST", f"/v1/stranded-writes/t/{listed['id']}/replay", node=node)
             us.set(listed["operations"][0]["key"], "later")
-            assert replay.result()[0] == 200
+            assert replay.result()[0] == 200, replay.result()
     assert us.mget(keys) == ["later"] * len(keys)
 
 

@@ -63,6 +63,8 @@ pub struct Node {
     pub(crate) timeline_end: crate::archive::TimelineEnd,
     pub(crate) told: crate::admin::Told,
     pub(crate) replays: parking_lot::Mutex<lc_member::ReplayHistory>,
+    /// Held during the replay or the drop of a stranded write.
+    pub(crate) replay_turn: tokio::sync::Mutex<()>,
     pub(crate) drills: crate::drill::Drills,
     pub(crate) erasing: crate::erasure::Erasing,
     pub(crate) feeds: crate::request::changes::Feeds,
@@ -145,6 +147,7 @@ impl Node {
             timeline_end: crate::archive::TimelineEnd::default(),
             told: crate::admin::Told::default(),
             replays: Default::default(),
+            replay_turn: Default::default(),
             drills: crate::drill::Drills::default(),
             erasing: crate::erasure::Erasing::default(),
             feeds: crate::request::changes::Feeds::default(),

@@ -3,7 +3,7 @@
 use lc_catalogue::Refused;
 
 /// A refused request; nothing of it was done, unless its kind is `Unknown`.
-#[derive(Clone, PartialEq, Debug, thiserror::Error)]
+#[derive(Clone, PartialEq, Debug, thiserror::Error, serde::Serialize, serde::Deserialize)]
 #[error("{text}")]
 pub struct Refusal {
     /// The kind, from which the HTTP API derives its status code.
@@ -13,7 +13,7 @@ pub struct Refusal {
 }
 
 /// Kinds of refusals, as the HTTP API distinguishes them.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
 pub enum RefusalKind {
     /// The request is wrong and stays wrong.
     Invalid,

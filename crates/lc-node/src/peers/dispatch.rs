@@ -8,6 +8,7 @@ use lc_core::NodeId;
 use lc_member::{EntryBatch, wire};
 
 use super::{Requester, Tag};
+use crate::admin::stranded::after_failover::at_primary;
 use crate::blocking::run_blocking_if;
 use crate::control_plane::{self, bootstrap, quorum_recovery, relay, split};
 use crate::peers::{audience, fetching, messages, peer_queries, relayed_commands, reports};
@@ -71,7 +72,10 @@ fn dispatch(node: &Arc<Node>, peer: u16, tag: Tag, frame: &Bytes) -> Result<(), 
         Tag::Command => relayed_commands::on_request(node, request(Tag::CommandReply)?)?,
         Tag::Query => peer_queries::on_request(node, request(Tag::QueryReply)?),
         Tag::Fetch => fetching::on_request(node, request(Tag::FetchReply)?)?,
-        Tag::CommandReply | Tag::QueryReply | Tag::FetchReply => node.peer_requests.on_reply(peer, frame)?,
+        Tag::Stranded => at_primary::on_request(node, request(Tag::StrandedReply)?)?,
+        Tag::CommandReply | Tag::QueryReply | Tag::FetchReply | Tag::StrandedReply => {
+            node.peer_requests.on_reply(peer, frame)?
+        }
     }
     Ok(())
 }

@@ -53,6 +53,9 @@ tags! {
     Sql = 32,
     /// Like `Raft`, with the sender's incarnation.
     ReinitializedRaft = 33,
+    /// The replay or the drop of a stranded write.
+    Stranded = 34,
+    StrandedReply = 35,
     Fetch = 60,
     FetchReply = 61,
     Remote = 70,

@@ -1,6 +1,7 @@
 //! Stranded writes: writes that a primary acknowledged and a failover then discarded. Operators list, replay or drop
 //! them. Every region that holds a table has the same list for it.
 
+pub(crate) mod at_primary;
 mod commands;
 pub(crate) mod listing;
 pub(crate) mod readable;
@@ -16,6 +17,7 @@ use lc_db::{ConsistencyOverride, Reply};
 use lc_policy::{Ack, Departure, KeyClass, Read, Tables, slot_of, stranded_key};
 use serde_json::Value;
 
+use self::at_primary::{Action, Request};
 use self::replay::Replay;
 use crate::admin::{Refusal, RefusalKind};
 use crate::{Asked, ClientInfo, Connection, Node};
@@ -24,42 +26,19 @@ impl Node {
     /// Executes a stranded write again, on the current primary. If it would replace a later value, nothing of it is done and it stays on the
     /// list, unless `body` has `"over": true`. With `"check": true` it only reports what would be left out.
     pub async fn replay_stranded(self: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<Replayed, Refusal> {
-        let (over, check) = (body["over"] == true, body["check"] == true);
-        let mut attempt = 0;
-        let response = loop {
-            // Each attempt reads the write again, because an erasure may have changed it.
-            let entry = self.stranded_write(table, id).await.and_then(replayable)?;
-            let keeps_order = attempt == 0 && !over && !check && body["in_order"] != true;
-            if keeps_order && listing::has_earlier_append(self, table, id, &entry).await? {
-                break replay::held_back(entry).response;
-            }
-            let replay = Replay { id: id.to_owned(), over, check, watches_counters: attempt < ATTEMPTS / 2 };
-            let outcome = match departure(&self.tables(), &entry) {
-                Some((slot, Departure::Move)) => replay.run_in_shard_of(self, slot, &entry).await?,
-                _ => replay.run(self, entry).await?,
-            };
-            attempt += 1;
-            if !outcome.has_raced || attempt == ATTEMPTS {
-                break outcome.response;
-            }
-            tokio::time::sleep(FIRST_PAUSE * (1 << (attempt - 1))).await;
-        };
-        let result = ReplayResult::try_from(&response).map_err(Refusal::unavailable)?;
-        if !check && result.left_out.is_empty() {
-            // Another node may have removed the write meanwhile. It has been executed all the same.
-            self.of_notes(&[b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()]).await?;
-        }
+        let request = Request { table: table.to_owned(), id: id.to_owned(), action: Action::Replay(body.clone()) };
+        let result = ReplayResult::try_from(&request.run(self).await?).map_err(Refusal::unavailable)?;
         Ok(Replayed { id: id.to_owned(), table: table.to_owned(), result })
     }
 
     /// Forgets a stranded write.
     pub async fn drop_stranded(self: &Arc<Node>, table: &str, id: &str) -> Result<Dropped, Refusal> {
-        self.check_holds(table)?;
-        let words = [b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()];
-        match self.of_notes(&words).await? {
-            Reply::Int(0) => Err(no_such_write(table, id)),
-            _ => Ok(Dropped { id: id.to_owned(), table: table.to_owned() }),
-        }
+        Request { table: table.to_owned(), id: id.to_owned(), action: Action::Drop }.run(self).await?;
+        Ok(Dropped { id: id.to_owned(), table: table.to_owned() })
+    }
+
+    async fn unlist_stranded(self: &Arc<Node>, table: &str, id: &str) -> Result<(), Refusal> {
+        self.of_notes(&[b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()]).await.map(drop)
     }
 
     async fn stranded_write(self: &Arc<Node>, table: &str, id: &str) -> Result<Entry, Refusal> {
@@ -100,6 +79,32 @@ impl Node {
             reply => Ok(reply),
         }
     }
+}
+
+/// A [`ReplayResult`], and whether the write can leave the list.
+async fn replay_listed(node: &Arc<Node>, table: &str, id: &str, body: &Value) -> Result<(Value, bool), Refusal> {
+    let (over, check) = (body["over"] == true, body["check"] == true);
+    let mut attempt = 0;
+    let response = loop {
+        // Each attempt reads the write again, because an erasure may have changed it.
+        let entry = node.stranded_write(table, id).await.and_then(replayable)?;
+        let keeps_order = attempt == 0 && !over && !check && body["in_order"] != true;
+        if keeps_order && listing::has_earlier_append(node, table, id, &entry).await? {
+            break replay::held_back(entry).response;
+        }
+        let replay = Replay { id: id.to_owned(), over, check, watches_counters: attempt < ATTEMPTS / 2 };
+        let outcome = match departure(&node.tables(), &entry) {
+            Some((slot, Departure::Move)) => replay.run_in_shard_of(node, slot, &entry).await?,
+            _ => replay.run(node, entry).await?,
+        };
+        attempt += 1;
+        if !outcome.has_raced || attempt == ATTEMPTS {
+            break outcome.response;
+        }
+        tokio::time::sleep(FIRST_PAUSE * (1 << (attempt - 1))).await;
+    };
+    let is_done = !check && ReplayResult::try_from(&response).map_err(Refusal::unavailable)?.left_out.is_empty();
+    Ok((response, is_done))
 }
 
 /// The slot of a write's first key, and how that slot has left this shard. `None` if the shard has it.

@@ -53,6 +53,7 @@ fn sibling(at: usize, value: &[u8]) -> Sibling {
         value: Bytes::copy_from_slice(value),
         expires_ms: None,
         expiry_replaced: false,
+        former: Box::default(),
     }
 }
 

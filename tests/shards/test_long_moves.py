@@ -4,6 +4,7 @@ import os
 import signal
 import time
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
@@ -68,6 +69,40 @@ def test_a_move_that_waits_for_a_node_can_be_cancelled(tmp_path: Path) -> None:
             assert cluster.json("shard", "cancel")["state"] == "cancelled" and owner(cluster) == 0
         finally:
             os.kill(pid, signal.SIGCONT)
+
+
+SOURCE = ["Preparing", "Opening", "Offering", "Copying", "Draining", "Stopping", "Confirming", "Committed", "Retaining", "Deleting"]
+STATES = [(state, "") for state in SOURCE] + [(state, "/s1") for state in ("Importing", "Committed")]
+
+
+def wait_for_state(cluster: Cluster, state: str, shard: str) -> None:
+    """A state can be as short as one round trip, so this polls often."""
+    logs, deadline = [cluster.directory(region + shard) / "node.log" for region in cluster.regions], time.monotonic() + 60
+    while not any(f"phase={state}" in log.read_text() for log in logs):
+        assert time.monotonic() < deadline, f"the move never was in the state {state}"
+        time.sleep(0.005)
+
+
+@pytest.mark.parametrize(("state", "shard"), STATES)
+def test_a_move_finishes_after_a_node_has_stopped_for_a_minute_in_each_state(tmp_path: Path, state: str, shard: str) -> None:
+    with running_cluster(tmp_path, options=("--shards", "2")) as cluster, ThreadPoolExecutor() as pool:
+        client, pid = cluster.redis("us-east"), cluster.pid(f"ap-northeast{shard}")
+        client.mset({"{b}price": 10, "{b}person": "private"})
+        context, news = client.execute_command("CONTEXT", "{b}price"), client.pubsub()
+        news.subscribe("{b}news")
+        try:
+            with served(cluster):
+                moving = pool.submit(cluster.cli, "shard", "move", "--slots", SLOTS, "--to", "1", "--no-wait")
+                wait_for_state(cluster, state, shard)
+                os.kill(pid, signal.SIGSTOP)
+                moving.result()
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        erases(cluster, "{b}person")
+        assert wait_for_operation(cluster)["state"] == "done" and owner(cluster) == 1
+        assert client.execute_command("SET", "{b}price", 11, "IFCONTEXT", context)
+        client.publish("{b}news", "moved")
+        assert [news.get_message(timeout=10)["data"] for _ in range(2)] == [1, "moved"]
 
 
 def test_an_emptied_and_then_removed_shard_redirects_its_clients(tmp_path: Path) -> None:

@@ -262,7 +262,7 @@ def test_an_erasure_at_any_step_of_a_move_leaves_no_copy(cluster: Sharded, step:
     assert_one_copy(cluster, "eu-west")
 
 
-def test_no_context_from_before_a_move_matches_after_it(cluster: Sharded) -> None:
+def test_a_context_from_before_a_move_matches_only_its_own_value(cluster: Sharded) -> None:
     client, keys = cluster.redis(NEAR), [f"{{b}}price:{number}" for number in range(20)]
     client.mset(dict.fromkeys(keys, 10))
     outdated = [run(client, "CONTEXT K", key) for key in keys]
@@ -271,8 +271,12 @@ def test_no_context_from_before_a_move_matches_after_it(cluster: Sharded) -> Non
     unresolved = run(client, "CONTEXT K", "kept:{b}")
     move(cluster)
     assert not any(run(client, f"SET K 11 IFCONTEXT {old}", key) for key, old in zip(keys, outdated, strict=True))
+    assert run(client, "CONTEXT K", "kept:{b}") == unresolved
+    assert run(client, "RESOLVE K - coffee", "kept:{b}") == 2
     assert run(client, f"RESOLVE K {unresolved} milk", "kept:{b}") == 2
-    assert run(client, f"RESOLVE K {run(client, 'CONTEXT K', 'kept:{b}')} both", "kept:{b}") == 1
+    both = run(client, "CONTEXT K", "kept:{b}")
+    move(cluster)
+    assert run(client, f"RESOLVE K {both} both", "kept:{b}") == 1
 
 
 def test_a_blocked_read_of_new_entries_misses_none_in_a_move(cluster: Sharded) -> None:

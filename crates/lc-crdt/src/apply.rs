@@ -6,7 +6,9 @@ use lc_core::Dot;
 use crate::deletion::{delete, keys, remove_span};
 use crate::resets::Resets;
 use crate::row::{element_row, expiry_row, head_row, score_row};
-use crate::{Added, Address, Cell, Entry, Head, Kind, Meeting, Op, PlainString, Reset, RowError, Rows, Sibling, Stamp};
+use crate::{
+    Added, Address, Cell, Entry, Head, Kind, Meeting, Op, PlainString, Reset, RowError, Rows, Sibling, Stamp, WriteName,
+};
 use crate::{bulk, document, late};
 
 /// Applies a whole entry. Its dependencies must have been applied. Applying it again over a later state, followed by
@@ -42,8 +44,8 @@ pub fn apply_op(rows: &mut dyn Rows, stamp: &Stamp<'_>, op: &Op) -> Result<(), R
         Op::Put { at, value, resets, .. } => {
             change_element(rows, at, None, |cell| cell.put(stamp, value.clone(), None, resets))
         }
-        Op::PutOver { at, value, expires_ms, over } => {
-            StoredHead::read(rows, &at.key)?.put_over(rows, stamp, at, value, *expires_ms, over);
+        Op::PutOver { at, value, expires_ms, over, former } => {
+            StoredHead::read(rows, &at.key)?.put_over(rows, stamp, at, value, *expires_ms, (over, former));
             Ok(())
         }
         Op::Add { at, added } if at.kind == Kind::Json => document::add(rows, stamp, at, added),
@@ -164,9 +166,9 @@ impl StoredHead {
                 self.collapse(rows, stamp, at, value, *expires_ms, resets);
                 Ok(())
             }
-            Op::PutOver { at, value, expires_ms, over } => {
+            Op::PutOver { at, value, expires_ms, over, former } => {
                 rows.touched(Some(&at.key));
-                self.put_over(rows, stamp, at, value, *expires_ms, over);
+                self.put_over(rows, stamp, at, value, *expires_ms, (over, former));
                 Ok(())
             }
             Op::Add { at, added } if at.kind == Kind::String => {
@@ -215,12 +217,12 @@ impl StoredHead {
         at: &Address,
         value: &Bytes,
         expires_ms: Option<u64>,
-        over: &[Dot],
+        (over, former): (&[Dot], &[WriteName]),
     ) {
         let mut gone = Vec::new();
         self.change(rows, &at.key, |head| {
             head.forget_expiry(stamp);
-            gone = head.string.put_over(stamp, value.clone(), expires_ms, over);
+            gone = head.string.put_over(stamp, value.clone(), expires_ms, over, former);
             Vec::new()
         });
         if !gone.is_empty() {

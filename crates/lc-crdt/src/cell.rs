@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint, varint_of};
 use lc_core::{Dot, Hlc, ReplicaId, limits};
 
-use crate::{Added, Count, Merge, Number, Reset, RowError, Stamp, counter};
+use crate::{Added, Count, Merge, Number, Reset, RowError, Stamp, WriteName, counter};
 
 /// A value and the write it came from.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -19,6 +19,8 @@ pub struct Sibling {
     pub expires_ms: Option<u64>,
     /// A later `Op::Expire` saw this write and chose another expiry.
     pub expiry_replaced: bool,
+    /// The writes in other shards that a moved value stands for. Empty if a client has written it here.
+    pub former: Box<[WriteName]>,
 }
 
 /// Siblings sorted by dot, and counts sorted by replica. Empty means absent.
@@ -134,7 +136,7 @@ impl Cell {
         resets: &[Reset],
     ) -> Vec<Sibling> {
         let removed = self.remove(stamp, resets);
-        self.insert(stamp, value, expires_ms);
+        self.insert(stamp, value, expires_ms, Box::default());
         removed
     }
 
@@ -145,15 +147,16 @@ impl Cell {
         value: Bytes,
         expires_ms: Option<u64>,
         over: &[Dot],
+        former: &[WriteName],
     ) -> Vec<Sibling> {
         let named = |dot: Dot| over.contains(&dot) && stamp.saw(dot);
         let removed = self.take(|sibling| named(sibling.dot) || sibling.dot == stamp.dot);
-        self.insert(stamp, value, expires_ms);
+        self.insert(stamp, value, expires_ms, former.into());
         removed
     }
 
-    fn insert(&mut self, stamp: &Stamp<'_>, value: Bytes, expires_ms: Option<u64>) {
-        let sibling = Sibling { dot: stamp.dot, hlc: stamp.hlc, value, expires_ms, expiry_replaced: false };
+    fn insert(&mut self, stamp: &Stamp<'_>, value: Bytes, expires_ms: Option<u64>, former: Box<[WriteName]>) {
+        let sibling = Sibling { dot: stamp.dot, hlc: stamp.hlc, value, expires_ms, expiry_replaced: false, former };
         let at = self.siblings.partition_point(|other| other.dot < stamp.dot);
         // Nearly all cells have one value, and a vector would start with space for four.
         self.siblings.reserve_exact(1);
@@ -225,7 +228,7 @@ impl Cell {
     /// The only sibling, if it needs none of the optional parts.
     pub(crate) fn plain(&self) -> Option<&Sibling> {
         match (self.siblings.as_slice(), self.counts.as_slice()) {
-            ([one], []) if one.expires_ms.is_none() && !one.expiry_replaced => Some(one),
+            ([one], []) if one.expires_ms.is_none() && !one.expiry_replaced && one.former.is_empty() => Some(one),
             _ => None,
         }
     }
@@ -235,9 +238,16 @@ impl Cell {
         for sibling in &self.siblings {
             encode_dot(sibling.dot, sibling.hlc, out);
             let expiry = sibling.expires_ms.map_or(0, |ms| ms + 1);
-            out.push(u8::from(sibling.expiry_replaced) | u8::from(expiry > 0) << 1);
+            out.push(
+                u8::from(sibling.expiry_replaced)
+                    | u8::from(expiry > 0) << 1
+                    | u8::from(!sibling.former.is_empty()) << 2,
+            );
             if expiry > 0 {
                 put_varint(out, expiry - 1);
+            }
+            if !sibling.former.is_empty() {
+                WriteName::encode_all(&sibling.former, out);
             }
             put_bytes(out, &sibling.value);
         }
@@ -249,10 +259,11 @@ impl Cell {
         let mut siblings = Vec::new();
         for _ in 0..length {
             let (dot, hlc) = decode_dot(reader)?;
-            let flags = reader.bounded(3, "sibling flags")?;
+            let flags = reader.bounded(7, "sibling flags")?;
             let expires_ms = if flags & 2 > 0 { Some(reader.varint("expiry")?) } else { None };
+            let former = if flags & 4 > 0 { WriteName::decode_all(reader)? } else { Box::default() };
             let value = reader.bytes(limits::ELEMENT_BYTES_MAX, "value")?;
-            siblings.push(Sibling { dot, hlc, value, expires_ms, expiry_replaced: flags & 1 > 0 });
+            siblings.push(Sibling { dot, hlc, value, expires_ms, expiry_replaced: flags & 1 > 0, former });
         }
         Ok(Cell { siblings, counts: counter::decode(reader)? })
     }
@@ -318,5 +329,5 @@ fn decode_dot(reader: &mut Reader) -> Result<(Dot, Hlc), Malformed> {
 /// Reads a plain value, which takes all remaining bytes.
 pub(crate) fn decode_plain(mut reader: Reader) -> Result<Sibling, Malformed> {
     let (dot, hlc) = decode_dot(&mut reader)?;
-    Ok(Sibling { dot, hlc, value: reader.rest(), expires_ms: None, expiry_replaced: false })
+    Ok(Sibling { dot, hlc, value: reader.rest(), expires_ms: None, expiry_replaced: false, former: Box::default() })
 }

@@ -203,7 +203,7 @@ pub(crate) fn add(rows: &mut dyn Rows, stamp: &Stamp<'_>, at: &Address, added: &
 }
 
 fn sibling(stamp: &Stamp<'_>, value: Bytes) -> Sibling {
-    Sibling { dot: stamp.dot, hlc: stamp.hlc, value, expires_ms: None, expiry_replaced: false }
+    Sibling { dot: stamp.dot, hlc: stamp.hlc, value, expires_ms: None, expiry_replaced: false, former: Box::default() }
 }
 
 /// Whether a JSON number has neither a fraction nor an exponent.

@@ -44,6 +44,7 @@ mod slicing;
 mod span_rows;
 mod tail;
 mod usage;
+mod write_name;
 
 pub use apply::{StoredHead, apply, apply_op, apply_to_map};
 pub use bulk::{BulkRows, RowRange, UNSEEN_ROWS_MAX, count_rows};
@@ -82,3 +83,4 @@ pub use slicing::{keys_slice, rows_changed_by};
 pub use span_rows::{DigestScan, FINGERPRINT_BYTES, Known, SpanLimits, SpanRows, SpanWriter, fingerprints};
 pub use tail::{Tail, Touched};
 pub use usage::KeyUsage;
+pub use write_name::WriteName;

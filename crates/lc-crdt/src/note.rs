@@ -53,7 +53,7 @@ impl Note {
                 let seq = reader.varint("sequence")?;
                 Ok(Note::ReliesOn(Reference { shard, version, dot: (seq > 0).then(|| Dot::new(replica, seq)) }))
             }
-            found => Err(Malformed::Version { what: "op tag", found, known: TAG_RELIES_ON }),
+            found => Err(Malformed::Version { what: "op tag", found, known: crate::op::TAG_PUT_MOVED }),
         }
     }
 }

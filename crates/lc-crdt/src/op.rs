@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, ReplicaId, limits};
 
-use crate::{Note, Number};
+use crate::{Note, Number, WriteName};
 
 /// The type of a cell. If a key has several types at once, a reader sees the first one in this order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
@@ -216,6 +216,8 @@ pub enum Op {
         expires_ms: Option<u64>,
         /// The writes that the value replaces.
         over: Vec<Dot>,
+        /// See [`crate::Sibling::former`]. A moved value replaces no write.
+        former: Box<[WriteName]>,
     },
     /// Replaces the concurrent values of a string by the value that readers were shown. The replaced values have lost,
     /// whatever merge rule the table has where the op is applied.
@@ -339,12 +341,12 @@ impl Op {
                     encode_resets(resets, out);
                 }
             }
-            Op::PutOver { at, value, expires_ms, over } => {
-                out.push(TAG_PUT_OVER);
+            Op::PutOver { at, value, expires_ms, over, former } => {
+                out.push(if former.is_empty() { TAG_PUT_OVER } else { TAG_PUT_MOVED });
                 put_bytes(out, &at.key);
                 put_bytes(out, value);
                 put_varint(out, expires_ms.map_or(0, |ms| ms + 1));
-                encode_dots(over, out);
+                if former.is_empty() { encode_dots(over, out) } else { WriteName::encode_all(former, out) }
             }
             Op::Collapse { at, value, expires_ms, resets } => {
                 out.push(TAG_COLLAPSE);
@@ -402,11 +404,12 @@ impl Op {
         match reader.byte("op tag")? {
             TAG_PUT_PLAIN => Op::decode_put(reader, true),
             TAG_PUT => Op::decode_put(reader, false),
-            TAG_PUT_OVER => Ok(Op::PutOver {
+            tag @ (TAG_PUT_OVER | TAG_PUT_MOVED) => Ok(Op::PutOver {
                 at: Address::string(reader.bytes(limits::KEY_BYTES_MAX, "key")?),
                 value: reader.bytes(limits::VALUE_BYTES_MAX, "value")?,
                 expires_ms: reader.varint("expiry")?.checked_sub(1),
-                over: decode_dots(reader)?,
+                over: if tag == TAG_PUT_OVER { decode_dots(reader)? } else { Vec::new() },
+                former: if tag == TAG_PUT_OVER { Box::default() } else { WriteName::decode_all(reader)? },
             }),
             TAG_COLLAPSE => Ok(Op::Collapse {
                 at: Address::string(reader.bytes(limits::KEY_BYTES_MAX, "key")?),
@@ -495,7 +498,9 @@ const TAG_REMOVE_SPAN: u8 = 11;
 const TAG_ANSWERED: u8 = 12;
 /// Read from [`lc_core::Level::CONSENSUS`] on.
 const TAG_ANCHOR: u8 = 13;
-// The tags from 14 on are in `note.rs`.
+// The tags 14 and 15 are in `note.rs`.
+/// Read from [`lc_core::Level::APPLICATIONS`] on.
+pub(crate) const TAG_PUT_MOVED: u8 = 16;
 
 fn encode_anchor(table: &[u8], out: &mut Vec<u8>) {
     out.push(TAG_ANCHOR);

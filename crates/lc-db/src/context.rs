@@ -3,29 +3,35 @@
 use std::fmt;
 
 use lc_core::{Dot, ReplicaId, limits};
-use lc_crdt::Head;
+use lc_crdt::{Head, Sibling, WriteName};
 
 use crate::arguments::shown;
 use crate::{Error, View};
 
 /// A set of writes, as text `1-42,2-17`: the replica and sequence number of each, in order; `-` if there are none.
 ///
-/// A move to another shard writes the key again, under dots that may have occurred before. So each write then has the
-/// move's epoch, as in `1-42@3`.
+/// Dots repeat between shards. So a write that follows a move of its key has the move's epoch, as in `1-42@3`. A moved value
+/// keeps the names of its writes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Context {
     /// Sorted and without duplicates, so that equal sets compare equal.
-    dots: Vec<Dot>,
-    /// 0 if the key has never moved, or there are no dots.
-    epoch: u64,
+    writes: Vec<WriteName>,
 }
 
 impl Context {
     /// The writes behind the current string of a key: those of its values, and the latest increment of each replica.
     pub fn of(view: &View<'_>, key: &[u8], head: &Head) -> Context {
-        let values = head.string.siblings.iter().map(|sibling| sibling.dot);
-        let counts = head.string.counts.iter().map(|count| Dot::new(count.replica, count.seq));
-        Context::from_dots(values.chain(counts).collect(), view.arrival_of(key))
+        let epoch = view.arrival_of(key);
+        let values = head.string.siblings.iter().flat_map(|value| Context::of_value(epoch, value).writes);
+        let counts =
+            head.string.counts.iter().map(|count| WriteName { epoch, dot: Dot::new(count.replica, count.seq) });
+        Context::of_writes(values.chain(counts).collect())
+    }
+
+    /// The writes behind one value of a key that has arrived in this epoch.
+    pub(crate) fn of_value(epoch: u64, value: &Sibling) -> Context {
+        let own = value.former.is_empty().then_some(WriteName { epoch, dot: value.dot });
+        Context { writes: value.former.iter().copied().chain(own).collect() }
     }
 
     /// The current context of a key; empty if the key does not exist, `WRONGTYPE` if it holds no string.
@@ -50,9 +56,7 @@ impl Context {
                 ))
             })?);
         }
-        // The writes of an earlier shard are gone.
-        let latest = dots.iter().map(|(_, epoch)| *epoch).max().unwrap_or(0);
-        Ok(Context::from_dots(dots.into_iter().filter(|it| it.1 == latest).map(|it| it.0).collect(), latest))
+        Ok(Context::of_writes(dots))
     }
 
     /// Reads one write, or `-` for none.
@@ -60,52 +64,52 @@ impl Context {
         if text == b"-" {
             return Ok(Context::default());
         }
-        let (dot, epoch) = dot(text).ok_or_else(|| {
+        let write = dot(text).ok_or_else(|| {
             Error::caller(format!(
                 "invalid dot '{}': expected a dot such as 1-42, as returned by SIBLINGS",
                 shown(text)
             ))
         })?;
-        Ok(Context { dots: vec![dot], epoch })
+        Ok(Context { writes: vec![write] })
     }
 
     /// The writes, in order, each once.
-    pub fn dots(&self) -> &[Dot] {
-        &self.dots
+    pub(crate) fn writes(&self) -> &[WriteName] {
+        &self.writes
     }
 
-    /// These writes, or none if the key has moved since they were read.
-    pub(crate) fn unless_moved(self, view: &View<'_>, key: &[u8]) -> Context {
-        if self.epoch == view.arrival_of(key) { self } else { Context::default() }
+    /// Whether it has all writes of the other one.
+    pub(crate) fn includes(&self, other: &Context) -> bool {
+        other.writes.iter().all(|write| self.writes.binary_search(write).is_ok())
     }
 
-    /// The text form of one of its writes.
-    pub(crate) fn text_of(&self, dot: Dot) -> String {
-        let epoch = if self.epoch > 0 { format!("@{}", self.epoch) } else { String::new() };
+    /// The text form of one write.
+    pub(crate) fn text_of(WriteName { epoch, dot }: WriteName) -> String {
+        let epoch = if epoch > 0 { format!("@{epoch}") } else { String::new() };
         format!("{}-{}{epoch}", dot.replica.0, dot.seq)
     }
 
-    fn from_dots(mut dots: Vec<Dot>, epoch: u64) -> Context {
-        dots.sort_unstable();
-        dots.dedup();
-        Context { epoch: if dots.is_empty() { 0 } else { epoch }, dots }
+    fn of_writes(mut writes: Vec<WriteName>) -> Context {
+        writes.sort_unstable();
+        writes.dedup();
+        Context { writes }
     }
 }
 
 impl fmt::Display for Context {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        if self.dots.is_empty() {
+        if self.writes.is_empty() {
             return f.write_str("-");
         }
-        for (at, dot) in self.dots.iter().enumerate() {
-            write!(f, "{}{}", if at > 0 { "," } else { "" }, self.text_of(*dot))?;
+        for (at, write) in self.writes.iter().enumerate() {
+            write!(f, "{}{}", if at > 0 { "," } else { "" }, Context::text_of(*write))?;
         }
         Ok(())
     }
 }
 
 /// Reads one write and its epoch. Only digits are allowed, and no number may be 0, so that each write has exactly one text.
-fn dot(text: &[u8]) -> Option<(Dot, u64)> {
+fn dot(text: &[u8]) -> Option<WriteName> {
     let (text, epoch) = text.split_at(text.iter().position(|&byte| byte == b'@').unwrap_or(text.len()));
     let dash = text.iter().position(|&byte| byte == b'-')?;
     let number = |digits: &[u8]| {
@@ -113,7 +117,8 @@ fn dot(text: &[u8]) -> Option<(Dot, u64)> {
         if plain { std::str::from_utf8(digits).ok()?.parse::<u64>().ok() } else { None }
     };
     let replica = u16::try_from(number(&text[..dash])?).ok()?;
-    Some((Dot::new(ReplicaId(replica), number(&text[dash + 1..])?), epoch.get(1..).map_or(Some(0), number)?))
+    let dot = Dot::new(ReplicaId(replica), number(&text[dash + 1..])?);
+    Some(WriteName { epoch: epoch.get(1..).map_or(Some(0), number)?, dot })
 }
 
 /// The number of values that a cell may hold.

@@ -11,14 +11,14 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_varint};
 use lc_crdt::{
-    Address, CarriedExpiry, Cell, EvictionMarker, FieldTimer, Head, Kind, Op, RowError, element_of, element_prefix,
-    past, place_of_late,
+    Address, CarriedExpiry, Cell, EvictionMarker, FieldTimer, Head, Kind, Op, RowError, WriteName, element_of,
+    element_prefix, past, place_of_late,
 };
 use lc_policy::{KeyClass, slot_of};
 
 use crate::field_expiry::{choice, choice_name, field_of};
 use crate::view::text_of;
-use crate::{Error, View, bits, hyperloglog, quotas, streams};
+use crate::{Context, Error, View, bits, hyperloglog, quotas, streams};
 
 /// Ops for another shard. The pieces of a key must be written once each, in the order in which they were read.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -40,6 +40,15 @@ impl Piece {
     /// Whether it adds a concurrent value to a string. It would replace a value that has the same entry's dot.
     pub fn needs_own_entry(&self) -> bool {
         matches!(self.ops.first(), Some(Op::PutOver { .. }))
+    }
+
+    /// Leaves out what a shard below [`lc_core::Level::APPLICATIONS`] cannot read. The key gets a new context there.
+    pub fn drop_contexts(&mut self) {
+        for op in &mut self.ops {
+            if let Op::PutOver { former, .. } = op {
+                *former = Box::default();
+            }
+        }
     }
 
     /// Appends its bytes.
@@ -75,7 +84,7 @@ pub fn read(
     let Some(head) = live_head(view, &key)? else { return Ok((Piece { ops }, None)) };
     ops.retain(|_| cursor.values == 0);
     if cursor.row.is_empty() {
-        let mut values = string_ops(&key, &head).into_iter().skip(cursor.values);
+        let mut values = string_ops(view, &key, &head).into_iter().skip(cursor.values);
         ops.extend(values.next());
         cursor.values += 1;
         if values.next().is_some() {
@@ -124,8 +133,8 @@ pub fn read_cell(view: &View<'_>, at: &Address) -> Result<Option<Piece>, Error> 
     let ops = match at.kind {
         Kind::Quota => return Ok(None),
         Kind::Stream if place_of_late(view.rows(), &at.key, &at.field)?.is_some() => return Ok(None),
-        Kind::String if head.string.siblings.len() > 1 => return Ok(None),
-        Kind::String => string_ops(&at.key, &head).into_iter().chain(expiry_ops(&at.key, &head)).collect(),
+        Kind::String if head.string.siblings.len() > 1 || keeps_context(&at.key, &head) => return Ok(None),
+        Kind::String => string_ops(view, &at.key, &head).into_iter().chain(expiry_ops(&at.key, &head)).collect(),
         _ => element_ops(view, at)?,
     };
     Ok(Some(Piece { ops }))
@@ -170,19 +179,28 @@ fn live_head(view: &View<'_>, key: &[u8]) -> Result<Option<Head>, Error> {
 }
 
 /// A counter's sum, or one op for each concurrent value. These are in timestamp order, so the same one wins.
-fn string_ops(key: &Bytes, head: &Head) -> Vec<Op> {
+fn string_ops(view: &View<'_>, key: &Bytes, head: &Head) -> Vec<Op> {
     let mut siblings: Vec<_> = head.string.siblings.iter().collect();
     siblings.sort_by_key(|sibling| (sibling.hlc, sibling.dot));
-    let values: Vec<Bytes> = match head.string.counts.is_empty() {
-        true => siblings.into_iter().map(|sibling| sibling.value.clone()).collect(),
-        false => head.string.visible().map(text_of).into_iter().collect(),
+    let values: Vec<(Bytes, Context)> = match head.string.counts.is_empty() {
+        true => siblings.iter().map(|it| (it.value.clone(), Context::of_value(view.arrival_of(key), it))).collect(),
+        false => head.string.visible().map(|sum| (text_of(sum), Context::of(view, key, head))).into_iter().collect(),
     };
     let (at, expires_ms) = (|| Address::string(key.clone()), head.expires_ms());
-    let op = |(index, value)| match index {
-        0 => Op::Put { at: at(), value, expires_ms, resets: Vec::new() },
-        _ => Op::PutOver { at: at(), value, expires_ms, over: Vec::new() },
+    let op = |(index, (value, context)): (usize, (Bytes, Context))| {
+        let is_kept = keeps_context(key, head) && context.writes().len() <= WriteName::PER_VALUE_MAX;
+        let former = if is_kept { context.writes().into() } else { Box::default() };
+        match index {
+            0 if !is_kept => Op::Put { at: at(), value, expires_ms, resets: Vec::new() },
+            _ => Op::PutOver { at: at(), value, expires_ms, over: Vec::new(), former },
+        }
     };
     values.into_iter().enumerate().map(op).collect()
+}
+
+/// The context of a bitmap or a HyperLogLog also names the writes of its elements, which get new dots.
+fn keeps_context(key: &[u8], head: &Head) -> bool {
+    KeyClass::of(key).is_client_data() && !head.has_elements()
 }
 
 /// The expiry and the field timer of a collection.

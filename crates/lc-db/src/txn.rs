@@ -392,7 +392,10 @@ impl<'a> Txn<'a> {
             )));
         }
         let at = Address::string(Bytes::copy_from_slice(key));
-        self.emit_on(stored, Op::PutOver { at, value: Bytes::copy_from_slice(value), expires_ms, over })
+        self.emit_on(
+            stored,
+            Op::PutOver { at, value: Bytes::copy_from_slice(value), expires_ms, over, former: Box::default() },
+        )
     }
 
     /// Parses a fraction to add: as a decimal, or as a float while the cluster has a node that cannot read decimals.

@@ -14,6 +14,7 @@ fn siblings(values: &[&[u8]]) -> Vec<Sibling> {
         value: Bytes::copy_from_slice(value),
         expires_ms: None,
         expiry_replaced: false,
+        former: Box::default(),
     };
     values.iter().enumerate().map(sibling).collect()
 }

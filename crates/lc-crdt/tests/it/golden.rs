@@ -62,6 +62,7 @@ fn ops() -> Vec<Op> {
         Op::Expire { key: bytes("text:1"), at_ms: None },
         Op::Clear { resets: elements },
         Op::PutOver {
+            former: Box::default(),
             at: string.clone(),
             value: bytes("over"),
             expires_ms: None,
@@ -86,7 +87,7 @@ fn an_entry_with_every_op() {
 
 fn sibling(replica: u16, value: &'static str, expires_ms: Option<u64>, expiry_replaced: bool) -> Sibling {
     let hlc = hlc(u64::from(replica));
-    Sibling { dot: dot(replica, 1000), hlc, value: bytes(value), expires_ms, expiry_replaced }
+    Sibling { dot: dot(replica, 1000), hlc, value: bytes(value), expires_ms, expiry_replaced, former: Box::default() }
 }
 
 fn counts() -> Vec<Count> {

@@ -15,7 +15,14 @@ fn an_element_that_holds_a_write_of_the_largest_value_can_be_read_back() {
 
     let listed_by = |replica| {
         let dot = Dot::new(ReplicaId(replica), 1);
-        Sibling { dot, hlc: Hlc(1), value: value.clone(), expires_ms: None, expiry_replaced: false }
+        Sibling {
+            dot,
+            hlc: Hlc(1),
+            value: value.clone(),
+            expires_ms: None,
+            expiry_replaced: false,
+            former: Box::default(),
+        }
     };
     let (cell, mut bytes) = (Cell { siblings: vec![listed_by(1), listed_by(2)], counts: Vec::new() }, Vec::new());
     cell.encode(&mut bytes);

@@ -20,7 +20,14 @@ fn config() -> ProptestConfig {
 
 fn sibling(replica: usize, hlc: u64, value: Vec<u8>) -> Sibling {
     let dot = Dot::new(ReplicaId(replica as u16), 1);
-    Sibling { dot, hlc: Hlc(hlc), value: Bytes::from(value), expires_ms: None, expiry_replaced: false }
+    Sibling {
+        dot,
+        hlc: Hlc(hlc),
+        value: Bytes::from(value),
+        expires_ms: None,
+        expiry_replaced: false,
+        former: Box::default(),
+    }
 }
 
 /// Siblings of replicas 1, 2, 3 and so on; stamps may be equal.

@@ -199,7 +199,13 @@ impl Draft<'_> {
                 let head = self.head(key);
                 let chosen = head.string.siblings.iter().enumerate().filter(|(at, _)| which >> (at % 8) & 1 == 1);
                 let over = chosen.map(|(_, sibling)| sibling.dot).collect();
-                self.emit(Op::PutOver { at: string(key), value: Bytes::from_static(b"over"), expires_ms: None, over });
+                self.emit(Op::PutOver {
+                    at: string(key),
+                    value: Bytes::from_static(b"over"),
+                    expires_ms: None,
+                    over,
+                    former: Box::default(),
+                });
             }
             Intent::Add { key, amount } => {
                 let added = self.added(&self.head(key).string, *amount);

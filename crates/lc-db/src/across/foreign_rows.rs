@@ -150,7 +150,14 @@ fn without_dots(row: &[u8], value: Bytes) -> Result<Bytes, RowError> {
 }
 
 fn undated(value: Bytes) -> Sibling {
-    Sibling { dot: Dot::new(ReplicaId(0), 0), hlc: Hlc(0), value, expires_ms: None, expiry_replaced: false }
+    Sibling {
+        dot: Dot::new(ReplicaId(0), 0),
+        hlc: Hlc(0),
+        value,
+        expires_ms: None,
+        expiry_replaced: false,
+        former: Box::default(),
+    }
 }
 
 impl Wanted {

@@ -125,3 +125,15 @@ fn a_changed_field_keeps_its_expiry_and_a_removed_one_disappears() {
         assert_eq!(to.run(line), from.run(line));
     }
 }
+
+#[test]
+fn a_context_names_the_same_values_after_two_moves() {
+    for writes in [["SET k a", ""], ["SET k a", "SET k b"], ["INCR k", "INCR k"], ["SET k 1; INCR k", "INCR k"]] {
+        let [mut from, _] = source(writes);
+        let context = from.run("CONTEXT k");
+        let [between, _] = copy(&from, "k", 1);
+        let [mut to, mut other] = copy(&between, "k", 1);
+        assert_eq!(to.run("CONTEXT k"), context, "{writes:?}");
+        assert_eq!(other.run(&format!("SET k new IFCONTEXT {context}")), "OK", "{writes:?}");
+    }
+}

@@ -136,6 +136,7 @@ fn write(replica: u16, seq: u64, ms: u64, value: &[u8]) -> Sibling {
         value: Bytes::copy_from_slice(value),
         expires_ms: None,
         expiry_replaced: false,
+        former: Box::default(),
     }
 }
 

@@ -390,6 +390,8 @@ impl Node {
         let address = match self.shards.ownership() {
             // The slot has arrived while the command waited.
             Ownership::Shard(own) if own.number == number && own.slots.contains(slot) => own_address()?,
+            // It would send the client back.
+            _ if self.shards.map.read().lacks_slot(number, slot) => return None,
             _ => match self.other_slot_owners().into_iter().find(|it| it.slots == slots)? {
                 SlotOwner { is_forwarded: true, .. } => own_address()?,
                 SlotOwner { host, port, .. } => format!("{host}:{port}"),

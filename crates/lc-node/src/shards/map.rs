@@ -135,6 +135,11 @@ impl ShardMap {
         newest.map(|(number, shard)| (*number, shard.slots.clone()))
     }
 
+    /// Whether a shard's node in this region does not serve a slot yet that a move has given to the shard.
+    pub(super) fn lacks_slot(&self, shard: u16, slot: u16) -> bool {
+        self.neighbours(shard).filter_map(|node| self.live(shard, node)).any(|it| !it.shard.slots.contains(slot))
+    }
+
     /// Why the shards do not cover every slot exactly once.
     pub(super) fn flaw(&self) -> Option<String> {
         let mut ranges: Vec<(SlotRange, u16)> = self

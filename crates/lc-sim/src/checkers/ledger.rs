@@ -196,7 +196,7 @@ impl<'a> Replay<'a> {
 }
 
 fn standing_now(dot: Dot, hlc: Hlc, value: &Bytes) -> Sibling {
-    Sibling { dot, hlc, value: value.clone(), expires_ms: None, expiry_replaced: false }
+    Sibling { dot, hlc, value: value.clone(), expires_ms: None, expiry_replaced: false, former: Box::default() }
 }
 
 /// The values among those that stand at once which a reader is not shown, by definition. Only for documents the rule itself is asked,
@@ -259,7 +259,13 @@ mod tests {
         let mut entry = put(replica, seq, saw, value);
         let over = over.iter().map(|&(replica, seq)| Dot::new(ReplicaId(replica), seq)).collect();
         let at = Address::string(Bytes::from_static(b"k"));
-        entry.ops = vec![Op::PutOver { at, value: Bytes::from_static(value.as_bytes()), expires_ms: None, over }];
+        entry.ops = vec![Op::PutOver {
+            at,
+            value: Bytes::from_static(value.as_bytes()),
+            expires_ms: None,
+            over,
+            former: Box::default(),
+        }];
         entry
     }
 

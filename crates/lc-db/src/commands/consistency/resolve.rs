@@ -21,18 +21,20 @@ pub(crate) static COMMAND: Command = Command {
 };
 
 fn run(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
-    let (key, context, value) = (args[0], Context::parse(args[1])?.unless_moved(&txn.view(), args[0]), args[2]);
+    let (key, context, value) = (args[0], Context::parse(args[1])?, args[2]);
     let expiry = expiry_alone(&args[3..], txn.now_ms())?;
-    check_seen(txn, &context)?;
+    let epoch = txn.view().arrival_of(key);
+    check_seen(txn, &context, epoch)?;
     let head = txn.view().head_for_context(key)?;
     let now = Context::of(&txn.view(), key, &head);
-    let is_named = |dot: &Dot| context.dots().binary_search(dot).is_ok();
+
     if head.string.counts.is_empty() {
         // A named value that is missing here was replaced earlier; every region that receives this entry has that
         // replacement too.
-        let over: Vec<Dot> = now.dots().iter().copied().filter(is_named).collect();
+        let named = head.string.siblings.iter().filter(|value| context.includes(&Context::of_value(epoch, value)));
+        let over: Vec<Dot> = named.map(|value| value.dot).collect();
         txn.resolve(key, &over, value, expiry)?;
-    } else if now.dots().iter().all(is_named) {
+    } else if context.includes(&now) {
         over_all(txn, key, value, expiry)?;
     } else {
         return Err(Error::Conflict(format!(
@@ -53,14 +55,14 @@ fn expiry_alone(words: Args<'_>, now_ms: u64) -> Result<Expiry, Error> {
 }
 
 /// Refuses a context with a write that this region lacks. The write could not be replaced here but only where it
-/// exists, and regions would stay unequal.
-fn check_seen(txn: &Txn<'_>, context: &Context) -> Result<(), Error> {
-    match context.dots().iter().find(|dot| !txn.saw(**dot)) {
+/// exists, and regions would stay unequal. Every region has the writes from before a move.
+fn check_seen(txn: &Txn<'_>, context: &Context, epoch: u64) -> Result<(), Error> {
+    match context.writes().iter().find(|write| write.epoch == epoch && !txn.saw(write.dot)) {
         None => Ok(()),
-        Some(dot) => Err(Error::Behind(format!(
+        Some(write) => Err(Error::Behind(format!(
             "the context includes write {}, which this region has not received yet; resume the session that read it, \
                 or retry",
-            context.text_of(*dot)
+            Context::text_of(*write)
         ))),
     }
 }
@@ -70,7 +72,8 @@ pub(crate) fn over_all(txn: &mut Txn<'_>, key: &[u8], value: &[u8], expiry: Expi
     let head = txn.view().head_for_context(key)?;
     let counted = !head.string.counts.is_empty();
     if *txn.merge_of(key) == Merge::Siblings && !counted {
-        return txn.resolve(key, Context::of(&txn.view(), key, &head).dots(), value, expiry);
+        let all: Vec<Dot> = head.string.siblings.iter().map(|value| value.dot).collect();
+        return txn.resolve(key, &all, value, expiry);
     }
     // Under a rule that replaces single values, increments can only remain from a time when the table was typed.
     if counted && head.string.siblings.len() > 1 && !txn.merge_of(key).keeps_types() {

@@ -40,13 +40,12 @@ fn siblings(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let head = view.head_for_context(key)?;
     let leader = view.merge_of(key).winner_and_losers(&head.string.siblings).map(|(winner, _)| winner);
     let (context, mut values) = (Context::of(view, key, &head), Vec::new());
-    let value = |sibling: &Sibling| shown(sibling.value.clone(), context.text_of(sibling.dot), sibling.hlc.ms() as i64);
+    let write_of = |sibling: &Sibling| (Context::of_value(view.arrival_of(key), sibling), sibling.hlc.ms() as i64);
+    let value = |sibling: &Sibling| shown(sibling.value.clone(), write_of(sibling));
     if !head.string.counts.is_empty() {
-        values.push(counted(
-            view.string(key)?.unwrap_or_default(),
-            &context,
-            leader.map(|at| &head.string.siblings[at]),
-        ));
+        // A counter is the leading value with all increments, which have no time of their own.
+        let write = leader.map_or_else(|| (context.clone(), -1), |at| write_of(&head.string.siblings[at]));
+        values.push(shown(view.string(key)?.unwrap_or_default(), write));
     } else if let Some(leader) = leader {
         values.push(value(&head.string.siblings[leader]));
     }
@@ -63,14 +62,8 @@ fn record(view: &View<'_>, args: Args<'_>) -> Result<Reply, Error> {
     Ok(Reply::Array(vec![value, values, Reply::Int(left_ms.unwrap_or(-2))]))
 }
 
-/// The entry of a counter: the leading value with all increments, which have no time of their own.
-fn counted(text: Bytes, context: &Context, leader: Option<&Sibling>) -> Reply {
-    let latest = || (context.dots().last().copied().expect("the caller saw increments"), -1);
-    let (dot, ms) = leader.map_or_else(latest, |sibling| (sibling.dot, sibling.hlc.ms() as i64));
-    shown(text, context.text_of(dot), ms)
-}
-
-fn shown(value: Bytes, dot: String, ms: i64) -> Reply {
+fn shown(value: Bytes, (writes, ms): (Context, i64)) -> Reply {
+    let dot = Context::text_of(*writes.writes().last().expect("a value has a write"));
     Reply::Array(vec![Reply::Bulk(value), Reply::bulk(dot), Reply::Int(ms)])
 }
 

@@ -143,6 +143,7 @@ impl Export {
         let view = View::new(&member.records, member.passes.mover.now_ms, 0).under(&member.tables);
         let view = view.with_quotas(Some(member.passes.quotas.context()));
         let (mut encoded, mut ops) = (Vec::new(), 0);
+        let is_upgraded = shard_messages::level_of(member, running.peer) >= Some(Level::APPLICATIONS);
         while let Some(mut first) = self.queue.first_entry().filter(|_| encoded.len() < BATCH_BYTES && ops < BATCH_OPS)
         {
             let key = first.key().clone();
@@ -150,8 +151,11 @@ impl Export {
                 lc_store::without_waiting(|| next_piece(&view, key.clone(), first.get_mut())).0?;
             if !has_more {
                 let has_value = !matches!(piece.ops.last(), None | Some(Op::Delete { .. } | Op::Remove { .. }));
-                piece.ops.extend(last_use(member, running, key).filter(|_| has_value));
+                piece.ops.extend(last_use(member, key).filter(|_| has_value && is_upgraded));
                 first.remove();
+            }
+            if !is_upgraded {
+                piece.drop_contexts();
             }
             piece.encode(&mut encoded);
             ops += piece.ops.len().max(1);
@@ -162,10 +166,9 @@ impl Export {
 }
 
 /// The op that keeps a cached key's place in the order of eviction.
-fn last_use(member: &Member, running: &SlotMove, key: Bytes) -> Option<Op> {
+fn last_use(member: &Member, key: Bytes) -> Option<Op> {
     let (at_ms, frequency) = member.records.cache_index.as_ref()?.of_key(&key, member.passes.mover.now_ms)?;
-    let is_read = shard_messages::level_of(member, running.peer) >= Some(Level::APPLICATIONS);
-    (is_read && at_ms > 0).then(|| Op::Expire { key, at_ms: LastUse { at_ms, frequency }.encode() })
+    (at_ms > 0).then(|| Op::Expire { key, at_ms: LastUse { at_ms, frequency }.encode() })
 }
 
 /// Takes the next piece of a key, and tells whether another follows. After an error the same piece is next.

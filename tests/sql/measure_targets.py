@@ -154,6 +154,32 @@ def test_commits_beside_a_large_one(tmp_path):
         assert cluster.cli("table", "list", "--json") == tables, "there was a failover"
 
 
+def test_stored_code(servers):
+    loop = f"DO $$ DECLARE total bigint = 0; BEGIN FOR n IN 1..{5 * ROWS} LOOP IF n % 3 = 0 THEN total = total + n; END IF; END LOOP; END $$"
+    servers.report("PL/pgSQL loop, seconds", servers.execute(loop), "at most 2")
+    servers.execute(
+        "CREATE TABLE events (id int PRIMARY KEY, at timestamptz)",
+        "CREATE FUNCTION stamp() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.at = now(); RETURN NEW; END'",
+        "CREATE TRIGGER stamp BEFORE INSERT ON events FOR EACH ROW EXECUTE FUNCTION stamp()",
+    )
+    singles = [f"INSERT INTO events VALUES (-{number})" for number in range(1, 5000)]
+    servers.report("single inserts with a row trigger, seconds", servers.execute(*singles), "at most 2")
+    servers.report("one insert with a row trigger, seconds", servers.execute(f"INSERT INTO events SELECT generate_series(1, {ROWS})"), "at most 2")
+
+
+def test_notification(tmp_path):
+    with running_cluster(tmp_path) as cluster:
+        sender = Database(cluster.sql_port(REGION)).create("measured").connect()
+        (listener := Database(cluster.sql_port("eu-west"), "measured").connect()).execute("LISTEN news")
+        delays = []
+        for _ in range(100):
+            sender.execute("NOTIFY news")
+            delays.append(1000 * seconds(lambda: list(listener.notifies(stop_after=1))))
+        one_way = statistics.median(1000 * seconds(lambda: sender.execute("NOTIFY other")) for _ in range(20)) / 2
+        print(f"\nA notification arrives {statistics.median(delays):.1f} ms after its commit, and {max(delays):.1f} ms at most")
+        print(f"(target: the one-way delay + 10 ms; half a commit takes {one_way:.1f} ms)")
+
+
 def test_sort(servers):
     rows = f"SELECT md5(n::text) || repeat('x', 368) COLLATE \"C\" AS line FROM generate_series(1, {ROWS}) n"
     query = f"SELECT count(line) FROM ({rows} ORDER BY 1 OFFSET 0) sorted"

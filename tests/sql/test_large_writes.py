@@ -71,6 +71,15 @@ def test_a_large_load_does_not_wait_for_a_concurrent_writer(either):
         assert other.execute(COUNTS).fetchone() == (1401, 1401)
 
 
+def test_a_large_load_into_an_empty_table_does_not_block_other_writers(either):
+    with either.connect() as loader, either.connect() as other:
+        loader.execute(CREATE)
+        loader.execute(f"BEGIN; INSERT INTO t {rows(1400)}")
+        other.execute(f"SET lock_timeout = '5s'; {FIRST_ROW}")
+        loader.execute("COMMIT")
+        assert other.execute(COUNTS).fetchone() == (1401, 1401)
+
+
 @pytest.mark.parametrize("statement", ["CREATE INDEX ON t (a)", "ALTER TABLE t ALTER a TYPE int USING 1"])
 def test_rows_that_are_newer_than_the_snapshot_are_not_copied(database, statement):
     begin = "BEGIN ISOLATION LEVEL REPEATABLE READ; TABLE t"

@@ -102,3 +102,16 @@ def test_a_listener_survives_a_failover(start_cluster):
     wait_until(lambda: value(sender, "SELECT txid_current() > 0"), "the database fails over")
     sender.execute("NOTIFY jobs, 'after'; NOTIFY jobs, 'end'")
     assert received(listener) == ["before", "after"]
+
+
+def test_an_erasure_removes_the_stored_notifications(database):
+    busy, client = listen(database), database.connect()
+    busy.execute("BEGIN")
+    client.execute("CREATE TABLE t AS SELECT 'Ada' AS name; NOTIFY jobs, 'Ada'")
+    prompt = listen(database)
+    client.execute("ERASE FROM t")
+    client.execute("NOTIFY jobs, 'end'")
+    assert received(prompt) == []
+    with pytest.raises(psycopg.OperationalError):
+        busy.execute("COMMIT")
+        received(busy)

@@ -26,6 +26,10 @@ UNORDERED = {
     "interleaved groups": "SELECT id % 200, length(string_agg(repeat(word, 3), ',')), cardinality(array_agg(DISTINCT word)) FROM t GROUP BY 1",
     "not in": """SELECT id, word || small NOT IN (SELECT word || 3 FROM t), word || k IN (SELECT word || nullif(id, 9) FROM t),
         small IN (SELECT id FROM t WHERE id < 0) FROM t WHERE word || id NOT IN (SELECT word || id FROM t WHERE small > 1)""",
+    "rows not in": """SELECT id, (word, small) NOT IN (SELECT word, id % 9 FROM t), (word, id) IN (SELECT word, nullif(k, 9) FROM t)
+        FROM t WHERE id % 400 = 0 AND (word, id) NOT IN (SELECT word, id FROM t WHERE small > 1)""",
+    "ordered sets": """SELECT mode() WITHIN GROUP (ORDER BY word), percentile_disc(ARRAY[0.9, 0.1]) WITHIN GROUP (ORDER BY word),
+        percentile_cont(0.37) WITHIN GROUP (ORDER BY k) FROM t GROUP BY id > 100""",
     "grouping sets": "SELECT k, small, max(word), grouping(k) FROM t GROUP BY CUBE (k, small)",
     "one group": "SELECT count(DISTINCT word), md5(string_agg(DISTINCT k::text COLLATE \"C\", '' ORDER BY k::text COLLATE \"C\")), sum(id ORDER BY word) FROM t",
     "distinct": "SELECT DISTINCT word, small FROM t",

@@ -1,10 +1,14 @@
 """Functions and triggers with regions, restrictions, concurrency and failover. cases/code_*.sql has the language."""
 
+import random
+import re
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from pathlib import Path
 
 import psycopg
 import pytest
-from sessions import AP, EU, NEARBY, US, at, failure, value
+from sessions import AP, EU, NEARBY, US, at, create_shop, failure, serve_sql, value
 
 QUEUE = """
     CREATE TABLE jobs (id serial PRIMARY KEY, is_done boolean DEFAULT false);
@@ -89,3 +93,35 @@ def test_an_endless_loop_can_be_cancelled_and_errors_have_their_context(either):
     with pytest.raises(psycopg.errors.DivisionByZero) as caught:
         connection.execute("SELECT f(0)")
     assert caught.value.diag.context.endswith("PL/pgSQL function f(integer) line 2 at RETURN")
+
+
+@pytest.mark.short
+def test_a_panic_ends_only_its_session_and_its_transaction(nodes):
+    server = serve_sql(node := nodes.init(US))
+    node.start()
+    failing, other = create_shop(server), replace(server, name="shop").connect()
+    failing.execute("BEGIN; UPDATE t SET n = 100")
+    with pytest.raises(psycopg.OperationalError):
+        failing.execute("DO $$ BEGIN PERFORM lightcone_panic(); END $$")
+    assert value(other, "UPDATE t SET n = n + 1 RETURNING n") == 1
+    assert "lightcone_panic()" in node.log.read_text()
+    node.log.write_text("")
+
+
+@pytest.mark.parametrize("rounds", [pytest.param(1000, marks=pytest.mark.short), 30_000])
+def test_mutated_bodies_get_ordinary_errors(database, rounds):
+    cases = (Path(__file__).parent / "cases/code_plpgsql.sql").read_text()
+    bodies = [re.findall(r"\w+|\S", body) for body in re.findall(r"\$\$(.*?)\$\$", cases, re.DOTALL)]
+    dice, client, accepted = random.Random(rounds), database.connect(), 0
+    for _ in range(rounds):
+        words = dice.choice(bodies).copy()
+        for _ in range(dice.randint(1, 3)):
+            at, other = dice.randint(0, len(words)), dice.choice(bodies)
+            words[at : at + dice.randint(0, 2)] = other[(start := dice.randint(0, len(other))) : start + dice.randint(0, 3)]
+        body = re.sub(r"(?<=[:.<>|']) (?=[=.<>|:])", "", " ".join(words))
+        try:
+            client.execute(f"SET LOCAL statement_timeout = 200; DO $fuzz${body}$fuzz$".encode())
+            accepted += 1
+        except psycopg.Error as error:
+            assert error.sqlstate not in (None, "XX000"), body
+    assert accepted > 0

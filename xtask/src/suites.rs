@@ -130,6 +130,9 @@ fn sql(arguments: &[String], command: &mut Command) -> Result<(), Failure> {
     if is_short(arguments) {
         return Ok(());
     }
+    debian::sql_frameworks()?;
+    set(command, "FRAMEWORKS_NODE", node::frameworks())?;
+    set(command, "FRAMEWORKS_PYTHON", python::frameworks())?;
     set(command, "ASYNCPG_SOURCES", python::sources("asyncpg"))?;
     set(command, "PG8000_SOURCES", python::sources("pg8000"))
 }

@@ -18,7 +18,7 @@ const POLL: Duration = Duration::from_millis(100);
 
 pub(crate) enum Work {
     Regions(RegionChange),
-    Restore { source: String, time_ms: u64 },
+    Restore { source: String, time_ms: Option<u64> },
 }
 
 /// The answer to [`Request::ChangeRegions`] and [`Request::Restore`] is this or null.

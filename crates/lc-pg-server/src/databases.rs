@@ -16,7 +16,7 @@ use crate::at_primary::{self, Work};
 use crate::monitor::SessionMonitor;
 use crate::partitions::PartitionTables;
 use crate::peers::{self, Request};
-use crate::sessions::Identity;
+use crate::sessions::{self, Client, Identity};
 use crate::{SqlServer, restore, shards};
 
 /// The database to which tools connect in order to create others. Its first client creates it.
@@ -85,6 +85,10 @@ impl Host for ClusterHost {
         self.identity.addresses
     }
 
+    fn is_encrypted(&self) -> bool {
+        self.identity.is_encrypted
+    }
+
     fn access(&self) -> Option<&dyn Access> {
         Some(&self.access)
     }
@@ -107,6 +111,18 @@ impl Host for ClusterHost {
 
     fn past(&self, database: &str, time_ms: u64, check: &dyn Fn() -> Result<()>) -> Result<Past> {
         restore::past(&self.server, database, time_ms, check)
+    }
+
+    fn template(&self, name: &str) -> Result<Past> {
+        if shards::owner(&self.server, name)?.is_some() {
+            let hint = "The name of a database determines its shard. Choose another name, or copy it with pg_dump.";
+            return Err(Error::unsupported("a template in another shard").with_hint(hint));
+        }
+        self.access.require_owner(name)?;
+        let (database, oid) = (name.to_owned(), oid_for_client(&self.server, name)?);
+        let identity = Arc::new(Identity { database, oid, settings: Vec::new(), ..Identity::clone(&self.identity) });
+        let session = sessions::open(&self.server, &identity, Client::Nested(self.server.sessions.of_this_thread()))?;
+        session.into_template(self.database(name)?.ok_or_else(|| shards::missing(&self.server, name))?)
     }
 
     fn users(&self) -> Vec<UserInfo> {
@@ -155,7 +171,9 @@ pub(crate) fn is_open(server: &SqlServer, name: &str, oid: u32) -> bool {
 
 /// The database that a client has named.
 pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32> {
-    if name == POSTGRES && find(server, name).is_err_and(|error| error.state == SqlState::INVALID_CATALOG_NAME) {
+    if [POSTGRES, lc_sql::EMPTY_TEMPLATE].contains(&name)
+        && find(server, name).is_err_and(|error| error.state == SqlState::INVALID_CATALOG_NAME)
+    {
         match create(server, [DEFAULT_USER; 2], name, BTreeMap::new()) {
             // Another client was faster, perhaps on another node.
             Err(error) if error.state == SqlState::DUPLICATE_DATABASE => {
@@ -166,8 +184,8 @@ pub(crate) fn oid_for_client(server: &Arc<SqlServer>, name: &str) -> Result<u32>
     }
     let database = find(server, name)?;
     if database.settings.contains_key(lc_sql::IS_RESTORING) {
-        return Err(error!(CANNOT_CONNECT_NOW, "database \"{name}\" is being restored")
-            .with_hint("If its RESTORE DATABASE is no longer running, drop it and restore it again."));
+        return Err(error!(CANNOT_CONNECT_NOW, "database \"{name}\" is being restored or copied")
+            .with_hint("If the statement that created it is no longer running, drop it and repeat that statement."));
     }
     Ok(database.oid)
 }

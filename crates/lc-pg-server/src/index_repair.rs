@@ -126,6 +126,7 @@ fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mu
         settings: vec![],
         is_operator: true,
         addresses: None,
+        is_encrypted: false,
     });
     let mut session = sessions::open(server, &identity, Client::Node(Box::new(|| false)))?;
     let losses = progress.lock().losses.clone();

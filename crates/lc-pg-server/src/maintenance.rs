@@ -52,6 +52,7 @@ fn maintain(server: &Arc<SqlServer>, database: String, oid: u32, entry: Weak<()>
         settings: vec![],
         is_operator: true,
         addresses: None,
+        is_encrypted: false,
     };
     if let Ok(session) =
         sessions::open(server, &Arc::new(identity), Client::Node(Box::new(move || entry.strong_count() == 0)))

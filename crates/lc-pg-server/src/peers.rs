@@ -59,7 +59,7 @@ pub(crate) enum Request {
         version: u64,
         identity: Arc<Identity>,
         source: String,
-        time_ms: u64,
+        time_ms: Option<u64>,
     },
     Cancel {
         pid: u32,

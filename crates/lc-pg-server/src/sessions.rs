@@ -41,6 +41,8 @@ pub(crate) struct Identity {
     pub is_operator: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub addresses: Option<Addresses>,
+    #[serde(default)]
+    pub is_encrypted: bool,
 }
 
 /// Where a session's requests come from.

@@ -133,13 +133,13 @@ impl lc_pg::Server for SignIn {
 /// Starts the session of an authenticated client, if it may connect.
 pub(crate) fn open(
     server: &Arc<SqlServer>,
-    Startup { user, database, settings, .. }: Startup,
+    Startup { user, database, settings, is_encrypted }: Startup,
     is_operator: bool,
     (region, addresses): (&str, Option<Addresses>),
     client: Client,
 ) -> Result<(Session, Box<dyn Router>)> {
     let (pid, region) = (server.sessions.next_pid(server.node_id()), region.to_owned());
-    let identity = Identity { user, database, oid: 0, pid, region, settings, is_operator, addresses };
+    let identity = Identity { user, database, oid: 0, pid, region, settings, is_operator, addresses, is_encrypted };
     if !crate::access::may_connect(server, &identity) {
         server.node.0.audit_refusal(&identity.user, ACTION, "NOPERM");
         return Err(identity.refusal(server, &identity.database, false));

@@ -30,6 +30,8 @@ pub struct Database {
     pub(crate) coordinators: Mutex<BTreeMap<Owner, Owner>>,
     /// The number of transactions that have asked for a table without any readers.
     pub(crate) excluding_readers: AtomicUsize,
+    /// The versions that open transactions have exported, by their ids.
+    pub(crate) exported: Mutex<BTreeMap<String, std::sync::Weak<crate::Version>>>,
 }
 
 /// The memory of a partition's primary. It is replaced as a whole, which aborts its transactions, when the term changes

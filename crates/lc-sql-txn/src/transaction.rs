@@ -118,6 +118,7 @@ struct Progress {
     lock_format: Option<Format>,
     /// The only version that is read above READ COMMITTED.
     version: Option<Version>,
+    exported: Vec<Arc<Version>>,
     reads: ReadSet,
     /// The partitions whose term this transaction has checked.
     joined: Partitions,

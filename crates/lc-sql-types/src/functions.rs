@@ -64,7 +64,16 @@ pub enum Body {
     /// Starts a group.
     Aggregate(fn() -> Box<dyn Accumulator>),
     /// Takes the direct arguments, and the sorted values of `WITHIN GROUP` without NULLs.
-    OrderedSet(fn(&Call, &[Value], &[Value]) -> Result<Value>),
+    OrderedSet(fn(&Call, &[Value], Sorted) -> Result<Value>),
+}
+
+/// Sorted values, which may be in a file.
+#[derive(Clone, Copy)]
+pub struct Sorted<'a> {
+    /// Their number.
+    pub count: usize,
+    /// Reads the one at a position below `count`.
+    pub get: &'a dyn Fn(usize) -> Result<Value>,
 }
 
 /// The rows of a set-returning function. There can be very many, so the caller checks for interrupts.

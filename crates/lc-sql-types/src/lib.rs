@@ -39,7 +39,7 @@ pub use encoding::Encoding;
 pub use environment::{EnumLabel, Environment, Moment, Style};
 pub use error::{Error, ErrorFields, Result, SqlState};
 pub use functions::comparisons::Comparison;
-pub use functions::{Accumulator, Body, Call, Function, Rows, Volatility};
+pub use functions::{Accumulator, Body, Call, Function, Rows, Sorted, Volatility};
 pub use functions::{functions, functions_named, operators, parameter_names};
 pub use inet::Inet;
 pub use json::Json;

@@ -191,6 +191,11 @@ impl<'a, 'c> Binder<'a, 'c> {
             }
             ast::Statement::Call(call) => self.in_level(&None, |binder| binder.procedure_call(call)),
             ast::Statement::Do(body) => self.anonymous_block(body),
+            ast::Statement::ImportSnapshot(id) => {
+                // With a plan, it runs on the node that has run the same kind of transaction for the exporter.
+                let call = self.built_in("_pg_import_snapshot", vec![Expr::constant(id.as_str(), Type::TEXT)]);
+                call.map(|call| self.for_effect(call).0)
+            }
             ast::Statement::Notify { channel, payload } => {
                 let args = [channel, payload].map(|text| Expr::constant(text.as_str(), Type::TEXT));
                 self.built_in("pg_notify", args.into()).map(|call| self.for_effect(call).0)

@@ -109,7 +109,7 @@ impl Callable {
     /// The user's object without which it does not exist.
     pub fn definition(&self, cx: &Context) -> Option<Oid> {
         match self {
-            Callable::Stored(function, _) => Some(function.oid),
+            Callable::Stored(function, _) => Some(function.oid).filter(|oid| *oid >= lc_sql_types::FIRST_USER_OID),
             Callable::Function(function) => cx.schema.extension(function.extension?).map(|it| it.oid),
             _ => None,
         }

@@ -203,7 +203,7 @@ fn within<T>(cx: &mut Context, function: &Function, work: impl FnOnce(Context) -
 /// Returns the value, and the rows of a set.
 fn run(cx: &mut Context, call: &StoredCall, args: &[Value]) -> Result<(Value, StoredRows)> {
     let function = &*call.function;
-    if function.oid != 0 {
+    if function.oid >= lc_sql_types::FIRST_USER_OID {
         access::require_execute(cx, function)?;
     }
     if function.is_strict && args.iter().any(Value::is_null) {

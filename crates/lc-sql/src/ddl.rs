@@ -63,6 +63,7 @@ fn named_owner(cx: &Context, name: &lc_sql_syntax::ast::RoleName) -> Option<Stri
 /// Executes a statement, and returns its command tag.
 pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
     lookup::refresh(cx)?;
+    refuse_in_empty_template(cx)?;
     let (verb, kind, outcome) = match ddl {
         Ddl::CreateSchema { name, if_not_exists, owner } => {
             let owner = named_owner(cx, owner);
@@ -207,4 +208,13 @@ fn skip_missing(cx: &mut Context, if_exists: bool, mut error: Error) -> Result<(
 fn without_position(mut error: Error) -> Error {
     error.position = None;
     error
+}
+
+/// An earlier release let users create a database of this name, so one that has objects stays usable.
+fn refuse_in_empty_template(cx: &Context) -> Result<()> {
+    if cx.session.database.name == crate::EMPTY_TEMPLATE && cx.schema.objects().count() <= 1 {
+        let hint = "Create another database, and name it in CREATE DATABASE ... TEMPLATE.";
+        return Err(lc_sql_types::Error::unsupported("a change of template1").with_hint(hint));
+    }
+    Ok(())
 }

@@ -33,10 +33,10 @@ mod table;
 pub use access::{Access, Hashes, Use, roles_of};
 pub use schema::{FeedTable, Restrictions, Survival};
 pub use session::{
-    Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, Engine, Finished, Formats,
-    Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Notification, Outcome, Output, Overview, Parsed,
-    PartitionPlan, Past, PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity, Signalled,
-    StatementTotals, Status, Thread, UserInfo, Viewer,
+    Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, EMPTY_TEMPLATE, Engine,
+    Finished, Formats, Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Notification, Outcome, Output, Overview,
+    Parsed, PartitionPlan, Past, PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity,
+    Signalled, StatementTotals, Status, Thread, UserInfo, Viewer,
 };
 pub use statement::ResultColumn;
 pub use table::{MapEdit, RowErasure};

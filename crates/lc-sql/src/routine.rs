@@ -64,6 +64,7 @@ impl Routine {
         crate::system::ROUTINES
             .iter()
             .chain(crate::system::TEXT_ROUTINES)
+            .chain(crate::system::UNUSED_ROUTINES)
             .chain(crate::session::ROUTINES)
             .chain(crate::sequence::ROUTINES)
             .chain(crate::bind::ROUTINES)

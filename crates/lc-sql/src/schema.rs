@@ -12,6 +12,7 @@ mod types;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use crate::system::SQL_FUNCTIONS;
 use bytes::Bytes;
 
 pub use cache::SchemaCache;
@@ -154,7 +155,11 @@ impl Schema {
     }
 
     pub fn function(&self, oid: Oid) -> Option<&Arc<Function>> {
-        if let Object::Function(function) = self.object(oid)? { Some(function) } else { None }
+        match self.object(oid) {
+            Some(Object::Function(function)) => Some(function),
+            Some(_) => None,
+            None => SQL_FUNCTIONS.iter().find(|it| it.oid == oid),
+        }
     }
 
     /// The functions, extensions and statistics of this name, in all namespaces.
@@ -163,7 +168,9 @@ impl Schema {
     }
 
     pub fn functions_named(&self, name: &str) -> impl Iterator<Item = &Arc<Function>> {
-        self.others_named(name).filter_map(|it| if let Object::Function(it) = it { Some(it) } else { None })
+        let stored =
+            self.others_named(name).filter_map(|it| if let Object::Function(it) = it { Some(it) } else { None });
+        SQL_FUNCTIONS.iter().filter(move |it| it.name == name).chain(stored)
     }
 
     pub fn extension(&self, name: &str) -> Option<&Arc<Extension>> {

@@ -33,6 +33,7 @@ mod script;
 mod seed;
 mod settings;
 mod state;
+mod template;
 mod transfer;
 mod users;
 
@@ -46,7 +47,9 @@ pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer}
 pub use block::{Checkpoint, Status};
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
-pub use host::{DatabaseChange, DatabaseInfo, Host, IS_RESTORING, Login, Past, STACK_BYTES, Thread, UserInfo};
+pub use host::{
+    DatabaseChange, DatabaseInfo, EMPTY_TEMPLATE, Host, IS_RESTORING, Login, Past, STACK_BYTES, Thread, UserInfo,
+};
 use lc_sql_txn::{Storage, Transaction};
 use lc_sql_types::{Encoding, Error, Result, bail};
 pub(crate) use locale::DatabaseLocale;

@@ -52,6 +52,7 @@ pub(crate) enum Command {
     Call,
     Do,
     Notify,
+    Set,
     Explain,
 }
 
@@ -64,6 +65,7 @@ impl Command {
             Statement::Merge(_) => Command::Merge,
             Statement::Call(_) => Command::Call,
             Statement::Do(_) => Command::Do,
+            Statement::ImportSnapshot(_) => Command::Set,
             Statement::Notify { .. } => Command::Notify,
             Statement::Explain { .. } => Command::Explain,
             _ => Command::Select,

@@ -11,6 +11,16 @@ macro_rules! row {
     }};
 }
 
+/// Each line has a name, the argument types of each overload, the result type and the body.
+macro_rules! routines {
+    ($ty:ident) => { Type::$ty };
+    ([$ty:ident]) => { Type::$ty.array() };
+    ($($name:ident $(($($arg:ident),*))|+ -> $result:tt = $body:expr;)+ ..$others:expr) => {
+        &[$($(Routine::new(stringify!($name), &[$(Type::$arg),*], routines!($result), $body),)+)+ $others]
+    };
+}
+
+mod absent_types;
 mod acl;
 mod built_in;
 mod cluster;
@@ -28,21 +38,28 @@ mod relations;
 mod routines;
 mod scan;
 mod sizes;
+mod sql_functions;
 mod statements;
 mod statistics;
 mod texts;
 mod types;
+mod unused;
+mod views;
 
 use std::sync::{Arc, LazyLock};
 
 use lc_sql_types::{Type, Value};
 
 use crate::schema::{Column, Expression, Header, Oid, View};
+pub(crate) use absent_types::absent_type;
 pub(crate) use extensions::{EXTENSIONS, PLPGSQL};
 pub(crate) use functions::{NAME_BYTE, ROUTINES};
+pub(crate) use names::namespace_name;
 pub(crate) use names::{reg_input, reg_output};
 use scan::{Key, Source};
+pub(crate) use sql_functions::SQL_FUNCTIONS;
 pub(crate) use texts::ROUTINES as TEXT_ROUTINES;
+pub(crate) use unused::ROUTINES as UNUSED_ROUTINES;
 
 pub(crate) const PG_CATALOG: Oid = 11;
 const NAMESPACES: [(Oid, &str); 2] = [(PG_CATALOG, "pg_catalog"), (13207, "information_schema")];
@@ -84,6 +101,11 @@ pub(crate) fn table_named(name: &str) -> Option<&'static SystemTable> {
 }
 
 impl SystemTable {
+    /// The view whose query returns the rows, unless a [`Source`] makes them.
+    pub fn view(&self) -> Option<&Arc<View>> {
+        Some(&self.descriptor).filter(|it| !it.query.sql.is_empty())
+    }
+
     pub fn described_columns(&self) -> &[Column] {
         &self.descriptor.columns
     }
@@ -107,17 +129,13 @@ impl SystemTable {
         let source = source(name);
         let keys = source.keys().iter().map(|(key, _)| columns.iter().position(|(name, _)| name == key));
         let keys = keys.collect::<Option<_>>()?;
-        let header = Header {
-            oid,
-            namespace: NAMESPACES.iter().find(|(_, name)| *name == namespace)?.0,
-            name: name.to_owned(),
-            owner: SYSTEM_OWNER.to_owned(),
-            grant_id: 0,
-            owner_key: 0,
-            created_ms: 0,
-            comment: None,
+        let header =
+            Header::without_grants(oid, NAMESPACES.iter().find(|(_, name)| *name == namespace)?.0, name, SYSTEM_OWNER);
+        let query = Expression {
+            sql: views::query_of(name, &columns).unwrap_or_default(),
+            columns: Vec::new(),
+            objects: Vec::new(),
         };
-        let query = Expression { sql: String::new(), columns: Vec::new(), objects: Vec::new() };
         let descriptor = Arc::new(View {
             header,
             columns: described,
@@ -198,6 +216,9 @@ fn source(table: &str) -> Source {
         "pg_stat_progress_create_index" => Other(cluster::index_progress),
         "pg_stat_statements" => Other(statements::statistics),
         "pg_user" => Other(cluster::users),
+        "pg_cursors" => Other(cluster::cursors),
+        "pg_range" => Other(absent_types::ranges),
+        "pg_timezone_abbrevs" => Other(built_in::zone_abbreviations),
         "lightcone_database" => Other(regions::database),
         "lightcone_regions" => Other(regions::regions),
         "lightcone_super_regions" => Other(regions::super_regions),

@@ -1,4 +1,4 @@
-"""Erasing SQL rows, large transactions, and restoring one table into the running cluster."""
+"""Erasing SQL rows, large transactions, stored code, and restoring one table into the running cluster."""
 
 from contextlib import suppress
 
@@ -34,6 +34,31 @@ def replace_all_pages(run: Run) -> None:
             assert connection.execute("SELECT DISTINCT edition FROM pages").fetchall() == [(edition,)]
 
     run.until(f"{node} answers a read of the pages", check)
+
+
+BELL = """
+CREATE TABLE IF NOT EXISTS rings (id int PRIMARY KEY, doubled int);
+CREATE OR REPLACE FUNCTION ring() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN NEW.doubled = 2 * NEW.id; PERFORM pg_notify('bell', NEW.id::text); RETURN NEW; END $$;
+CREATE OR REPLACE TRIGGER ring BEFORE INSERT ON rings FOR EACH ROW EXECUTE FUNCTION ring()
+"""
+
+
+@step(when=bank.serving_nodes, weight=2)
+def notify_from_a_trigger(run: Run) -> None:
+    """The trigger of an earlier step must have survived all that has happened since."""
+    sender, listener = (run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2))
+
+    def check() -> None:
+        with bank.session(sender) as writer, bank.session(listener) as reader:
+            if writer.execute("SELECT to_regclass('rings')").fetchone() == (None,):
+                writer.execute(BELL)
+            reader.execute("LISTEN bell")
+            number = next(run.numbers)
+            assert writer.execute(f"INSERT INTO rings VALUES ({number}) RETURNING doubled").fetchone() == (2 * number,)
+            assert any(it.payload == str(number) for it in reader.notifies(timeout=10)), "no notification has arrived"
+
+    run.until(f"{listener} hears the trigger that {sender} fires", check)
 
 
 @step(when=lambda run: run.model.bank, weight=2)

@@ -118,6 +118,12 @@ pub fn redis_tools() -> Result<(), Failure> {
     ])
 }
 
+/// ActiveRecord and JDBC.
+pub fn sql_frameworks() -> Result<(), Failure> {
+    provide(&[("javac", "default-jdk-headless")])?;
+    install(&["ruby-activerecord", "ruby-pg", "libpostgresql-jdbc-java"])
+}
+
 /// `valgrind` and `callgrind_control`.
 pub fn valgrind() -> Result<(), Failure> {
     provide(&[("callgrind_control", "valgrind")])

@@ -15,6 +15,11 @@ pub fn modules() -> Result<PathBuf, Failure> {
     Ok(dir)
 }
 
+/// The folder whose `node_modules` has the frameworks that run on SQL.
+pub fn frameworks() -> Result<PathBuf, Failure> {
+    installed("frameworks", &workspace::root().join("tests/sql/applications/frameworks"))
+}
+
 /// The folder of the web console: its packages, its sources, and in `tests` the program that tries it in a browser.
 pub fn console() -> Result<PathBuf, Failure> {
     debian::chromium()?;

@@ -9,22 +9,31 @@ use crate::{kept, process, workspace};
 
 /// The interpreter of the environment, made or brought up to date first.
 pub fn environment() -> Result<PathBuf, Failure> {
+    environment_for("python", &requirements())
+}
+
+/// The interpreter of another environment, with the frameworks that run on SQL.
+pub fn frameworks() -> Result<PathBuf, Failure> {
+    environment_for("frameworks-python", &workspace::root().join("tests/sql/applications/frameworks/requirements.txt"))
+}
+
+fn environment_for(name: &str, requirements: &Path) -> Result<PathBuf, Failure> {
     // Steps that run side by side all ask for it.
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _making = ONE_AT_A_TIME.lock();
-    let dir = workspace::target().join("python");
+    let dir = workspace::target().join(name);
     let python = dir.join("bin/python");
-    let wanted = std::fs::read_to_string(requirements()).during("read tests/requirements.txt")?;
+    let wanted = std::fs::read_to_string(requirements).during("read requirements.txt")?;
     let stamp = dir.join("installed.txt");
     if python.exists() && std::fs::read_to_string(&stamp).is_ok_and(|installed| installed == wanted) {
         return Ok(python);
     }
     let interpreter = process::output(process::command("python3").arg("-VV"))?;
-    kept::or_made("python", (&wanted, interpreter), &dir, || {
+    kept::or_made(name, (&wanted, interpreter), &dir, || {
         println!("setup: a Python environment in {}", workspace::shown(&dir));
         make_environment(&dir)?;
         // No dependencies of dependencies: the file pins all of them, and leaves out those that our use never imports.
-        process::output(pip(&python).args(["install", "--no-deps", "--requirement"]).arg(requirements()))?;
+        process::output(pip(&python).args(["install", "--no-deps", "--requirement"]).arg(requirements))?;
         std::fs::write(&stamp, &wanted).during("record the installed packages")
     })?;
     Ok(python)

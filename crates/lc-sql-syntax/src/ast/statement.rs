@@ -17,6 +17,8 @@ pub enum Statement {
     Call(Box<Call>),
     /// The PL/pgSQL of a `DO`.
     Do(String),
+    /// `SET TRANSACTION SNAPSHOT`.
+    ImportSnapshot(String),
     Ddl(Box<Ddl>),
     Access(Box<Access>),
     Copy(Box<Copy>),

@@ -136,7 +136,10 @@ impl Parser<'_> {
         }
         let scoped = !matches!(self.peek(1).text, "authorization" | "characteristics" | ".");
         let local = scoped && !self.eat("session") && self.eat("local");
-        self.refuse("SET", &["transaction snapshot", "xml option"])?;
+        self.refuse("SET", &["xml option"])?;
+        if self.eat("transaction snapshot") {
+            return self.string().map(Statement::ImportSnapshot);
+        }
         match self.choose(&[("transaction", false), ("session characteristics as transaction", true)]) {
             Some(session) => match self.modes(true)? {
                 modes if session && modes.as_of.is_some() => {

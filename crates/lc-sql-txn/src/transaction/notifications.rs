@@ -34,6 +34,13 @@ struct Bounds {
     end: u64,
 }
 
+#[derive(Clone, Copy)]
+enum Removal {
+    /// At most this many.
+    Expired(u64),
+    All,
+}
+
 /// A committed notification.
 pub struct Notification {
     /// Unix ms, at its commit.
@@ -80,14 +87,29 @@ impl Transaction {
 
     /// The commit calls it once, after all writes.
     pub(super) fn number_notifications(&self) -> Result<()> {
-        let queues = Vec::from_iter(self.buffer.borrow().storages().filter(|id| id.base() == StorageId::NOTIFICATIONS));
-        for storage in queues {
+        let of = |map| {
+            self.buffer
+                .borrow()
+                .storages()
+                .filter(|id| id.base() == map)
+                .map(StorageId::partition)
+                .collect::<Partitions>()
+        };
+        // Earlier notifications may quote erased rows. Their queues are those of the rows, or the main one.
+        let (queues, erased) = (of(StorageId::NOTIFICATIONS), of(StorageId::ERASED));
+        let erased = if erased.is_empty() { erased } else { erased | Partition::MAIN };
+        for partition in (queues | erased).iter() {
+            let storage = queue(partition);
             let (pending, mut seen) = (self.buffer.borrow_mut().take(storage).unwrap_or_default(), BTreeSet::new());
             let messages =
                 pending.changes(storage).filter_map(|change| change.value).filter(|message| seen.insert(*message));
             let messages = Vec::from_iter(messages);
+            if messages.is_empty() && self.bounds(partition).map(|it| it.first == it.end)? {
+                continue;
+            }
+            let expired = Removal::Expired(messages.len() as u64 + EXTRA_REMOVALS);
             self.lock(LockName::key(storage, BOUNDS), LockMode::Exclusive, LockWait::Wait)?;
-            self.append(storage.partition(), &messages, messages.len() as u64 + EXTRA_REMOVALS)?;
+            self.append(partition, &messages, if erased.contains(partition) { Removal::All } else { expired })?;
         }
         Ok(())
     }
@@ -98,7 +120,7 @@ impl Transaction {
             self.lock_local(partition, LockName::key(queue(partition), BOUNDS), LockMode::Exclusive, LockWait::NoWait)
         };
         if self.has_expired(partition, self.bounds(partition)?)? && lock()? {
-            self.append(partition, &[], REMOVALS_MAX)?;
+            self.append(partition, &[], Removal::Expired(REMOVALS_MAX))?;
             let writes = self.buffer.borrow_mut().take_all();
             self.write_early(partition, Write::Commit(&writes.changes(Partitions::NONE)))?;
         }
@@ -111,13 +133,13 @@ impl Transaction {
     }
 
     /// Needs the lock of the queue.
-    fn append(&self, partition: Partition, messages: &[&[u8]], removals_max: u64) -> Result<()> {
+    fn append(&self, partition: Partition, messages: &[&[u8]], removal: Removal) -> Result<()> {
         let storage = queue(partition);
 
         let write = |key: &[u8], value: Option<&[u8]>| self.buffer.borrow_mut().write(Change { storage, key, value });
         let (mut bounds, time_ms) = (self.bounds(partition)?, self.storage.borrow().wall_ms());
-        let limit = bounds.first + removals_max;
-        while bounds.first < limit && self.has_expired(partition, bounds)? {
+        let limit = if let Removal::Expired(count) = removal { bounds.first + count } else { bounds.end };
+        while bounds.first < limit && (matches!(removal, Removal::All) || self.has_expired(partition, bounds)?) {
             write(&state::key(NUMBERED, bounds.first), None);
             bounds.first += 1;
         }

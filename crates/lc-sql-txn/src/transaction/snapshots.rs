@@ -1,12 +1,14 @@
 //! Chooses the version that a statement reads.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
-use lc_sql_types::Result;
+use lc_sql_types::{Result, bail, error};
 
 use super::{Isolation, Transaction};
 use crate::fault::not_serializable;
 use crate::{Fault, Freshness, Partition, Partitions, PrimaryFault, StorageId, Version, Wanted};
+
+const EXPORTS_MAX: usize = 1000;
 
 /// A version, and the transaction's own writes up to one moment.
 #[derive(Clone, Debug)]
@@ -62,6 +64,14 @@ impl Transaction {
             earlier => self.fix_version(earlier, partitions, freshness)?,
         };
         Ok(self.snapshot_of(version, false))
+    }
+
+    /// A snapshot of the main partition with all acknowledged commits, also on a node that could not serve a strong read.
+    pub fn snapshot_at_any_node(&self) -> Result<Snapshot> {
+        if !self.is_primary() {
+            self.through_failover(|| self.ask_primaries(Partitions::MAIN))?;
+        }
+        self.current()
     }
 
     /// Sets the transaction's only version. It can replace one of fewer partitions if no read would have differed.
@@ -162,6 +172,35 @@ impl Transaction {
     /// A snapshot of the latest version on this node, whatever the isolation level.
     pub fn current_in(&self, partitions: Partitions) -> Result<Snapshot> {
         Ok(self.snapshot_of(self.current_version(partitions)?, true))
+    }
+
+    /// Lets other sessions on this node import a snapshot's version, until this transaction ends.
+    pub fn export_snapshot(&self, snapshot: &Snapshot, id: &str) -> Result<()> {
+        self.confirm()?;
+        let (moment, mut progress) = (snapshot.0.as_ref(), self.progress.borrow_mut());
+        let version = moment.map(|it| Arc::new(it.version.clone())).filter(|_| progress.exported.len() < EXPORTS_MAX);
+        let version = version
+            .ok_or_else(|| error!(PROGRAM_LIMIT_EXCEEDED, "a transaction can export {EXPORTS_MAX} snapshots"))?;
+        let mut all = self.database.exported.lock();
+        all.retain(|_, version| version.strong_count() > 0);
+        all.insert(id.to_owned(), Arc::downgrade(&version));
+        progress.exported.push(version);
+        Ok(())
+    }
+
+    /// Makes an exported version the only one of this transaction.
+    pub fn import_snapshot(&self, id: &str) -> Result<()> {
+        if self.isolation() != Isolation::RepeatableRead {
+            bail!(FEATURE_NOT_SUPPORTED, "a snapshot-importing transaction must have isolation level REPEATABLE READ");
+        } else if self.has_writes() || self.progress.borrow().reads.ranges().any(|(id, _)| id != StorageId::SCHEMA) {
+            bail!(ACTIVE_SQL_TRANSACTION, "SET TRANSACTION SNAPSHOT must be called before any query");
+        }
+        let version = self.database.exported.lock().get(id).and_then(Weak::upgrade).ok_or_else(|| {
+            error!(INVALID_PARAMETER_VALUE, "invalid snapshot identifier: \"{id}\"")
+                .with_hint("Its transaction must still be open, and both sessions must be connected to the same node.")
+        })?;
+        self.progress.borrow_mut().version = Some(Version::clone(&version));
+        Ok(())
     }
 
     /// The same version, with all own writes so far.

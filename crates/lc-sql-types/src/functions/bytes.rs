@@ -39,6 +39,11 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("get_bit", "(bytea, int8) int4", |_, a| {
         count((a[0].as_bytes()?[index(a, 8)?] >> (a[1].as_int()? % 8) & 1).into())
     }),
+    scalar("set_bit", "(bytea, int8, int4) bytea", |_, a| {
+        let ((before, after), shift) = (a[0].as_bytes()?.split_at(index(a, 8)?), a[1].as_int()? % 8);
+        let bit @ 0..=1 = a[2].as_int()? else { bail!(INVALID_PARAMETER_VALUE, "new bit must be 0 or 1") };
+        concatenate(&[before, &[after[0] & !(1 << shift) | (bit as u8) << shift], &after[1..]])
+    }),
     scalar("set_byte", "(bytea, int4, int4) bytea", |_, a| {
         let (before, after) = a[0].as_bytes()?.split_at(index(a, 1)?);
         concatenate(&[before, &[a[2].as_int()? as u8], &after[1..]])

@@ -50,12 +50,17 @@ impl Comparison {
 
 const ORDERED: &str = "int4 int8 text int2 bool float4 float8 numeric bpchar name char bytea oid oidvector uuid date \
     time timetz timestamp timestamptz interval inet jsonb anyarray anyenum record tid xid8 citext";
+const BYTEWISE: &str = "(text, text) bool; (bpchar, bpchar) bool";
 /// Different types are compared directly only if they share a variant of `Value`.
 const PAIRS: &str = "($, $) bool; (int2, int4) bool; (int2, int8) bool; (int4, int2) bool; (int4, int8) bool; \
     (int8, int2) bool; (int8, int4) bool; (float4, float8) bool; (float8, float4) bool; \
     (name, text) bool; (text, name) bool";
 
 pub(super) const TABLE: &[Definition] = &[
+    scalar("~<~", BYTEWISE, |_, a| ok(a[0] < a[1])),
+    scalar("~<=~", BYTEWISE, |_, a| ok(a[0] <= a[1])),
+    scalar("~>~", BYTEWISE, |_, a| ok(a[0] > a[1])),
+    scalar("~>=~", BYTEWISE, |_, a| ok(a[0] >= a[1])),
     scalar("=", PAIRS, |_, a| ok(a[0] == a[1])).over(ORDERED),
     scalar("<>", PAIRS, |_, a| ok(a[0] != a[1])).over(ORDERED),
     scalar("<", PAIRS, |c, a| ok(c.collation.compare(&a[0], &a[1]).is_lt())).over(ORDERED),

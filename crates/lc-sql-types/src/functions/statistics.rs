@@ -1,6 +1,6 @@
 //! Variances, regressions and percentiles.
 
-use super::{Accumulator, Body, Call, Definition, aggregate, define, math, ok};
+use super::{Accumulator, Body, Call, Definition, Sorted, aggregate, define, math, ok};
 use crate::{Numeric, Result, Value};
 
 const EXACT: &str = "(int2) numeric; (int4) numeric; (int8) numeric; (numeric) numeric";
@@ -37,13 +37,7 @@ pub(super) const TABLE: &[Definition] = &[
         Body::OrderedSet(|_, a, sorted| percentile(&a[0], sorted, discrete)),
     )
     .over("anyelement"),
-    define(
-        "mode",
-        "(anyelement) anyelement",
-        Body::OrderedSet(|_, _, sorted| {
-            ok(sorted.chunk_by(Value::eq).rev().max_by_key(|run| run.len()).map(|run| run[0].clone()))
-        }),
-    ),
+    define("mode", "(anyelement) anyelement", Body::OrderedSet(|_, _, sorted| mode(sorted))),
 ];
 
 const PERCENTILE: &str = "(float8, $) $; (float8[], $) $[]";
@@ -115,27 +109,40 @@ impl Accumulator for Moments {
     }
 }
 
-fn percentile(fraction: &Value, sorted: &[Value], pick: fn(f64, &[Value]) -> Result<Value>) -> Result<Value> {
+/// The first of the most frequent values.
+fn mode(sorted: Sorted) -> Result<Value> {
+    let (mut best, mut run) = ((Value::Null, 0), (Value::Null, 0));
+    for value in (0..sorted.count).map(sorted.get) {
+        let value = value?;
+        run = if value == run.0 { (run.0, run.1 + 1) } else { (value, 1) };
+        if run.1 > best.1 {
+            best = run.clone();
+        }
+    }
+    Ok(best.0)
+}
+
+fn percentile(fraction: &Value, sorted: Sorted, pick: fn(f64, Sorted) -> Result<Value>) -> Result<Value> {
     match fraction {
         Value::Float(fraction) if !(0.0..=1.0).contains(fraction) => {
             bail!(NUMERIC_VALUE_OUT_OF_RANGE, "percentile value {fraction} is not between 0 and 1")
         }
-        _ if sorted.is_empty() || fraction.is_null() => Ok(Value::Null),
+        _ if sorted.count == 0 || fraction.is_null() => Ok(Value::Null),
         Value::Array(fractions) => fractions.map(|fraction| percentile(&fraction, sorted, pick)),
         _ => pick(fraction.as_float()?, sorted),
     }
 }
 
-fn discrete(fraction: f64, sorted: &[Value]) -> Result<Value> {
-    Ok(sorted[((fraction * sorted.len() as f64).ceil() as usize).saturating_sub(1)].clone())
+fn discrete(fraction: f64, sorted: Sorted) -> Result<Value> {
+    (sorted.get)(((fraction * sorted.count as f64).ceil() as usize).saturating_sub(1))
 }
 
-fn continuous(fraction: f64, sorted: &[Value]) -> Result<Value> {
-    let place = fraction * (sorted.len() - 1) as f64;
-    match (&sorted[place as usize], &sorted[place.ceil() as usize]) {
-        (exact, _) if place.fract() == 0.0 => Ok(exact.clone()),
+fn continuous(fraction: f64, sorted: Sorted) -> Result<Value> {
+    let place = fraction * (sorted.count - 1) as f64;
+    match ((sorted.get)(place as usize)?, (sorted.get)(place.ceil() as usize)?) {
+        (exact, _) if place.fract() == 0.0 => Ok(exact),
         (Value::Interval(low), Value::Interval(high)) => {
-            ok(high.plus(*low, -1)?.scaled(|part| part * place.fract())?.plus(*low, 1)?)
+            ok(high.plus(low, -1)?.scaled(|part| part * place.fract())?.plus(low, 1)?)
         }
         (low, high) => ok(low.as_float()? + place.fract() * (high.as_float()? - low.as_float()?)),
     }

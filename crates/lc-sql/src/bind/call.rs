@@ -64,6 +64,8 @@ impl Binder<'_, '_> {
 
     pub(super) fn call(&mut self, call: &ast::Call, pos: u32) -> Result<Expr> {
         let mut args = self.exprs(&call.args)?;
+        // JDBC passes such a parameter for the result in `{? = call f()}`.
+        args.retain(|arg| !(arg.ty == Type::VOID && matches!(arg.op, Op::Parameter(_)) && call.arg_names.is_empty()));
         let mut call = std::borrow::Cow::Borrowed(call);
         if !call.arg_names.is_empty() && self.cx.schema.functions_named(&call.name.name).next().is_none() {
             args = arrange(&call, args).map_err(|error| error.at(pos))?;
@@ -99,11 +101,6 @@ impl Binder<'_, '_> {
 
     pub(super) fn apply(&mut self, call: &ast::Call, mut args: Vec<Expr>) -> Result<Expr> {
         let (name, is_stored) = (&*call.name.name, self.is_stored || !self.views.is_empty());
-        if name == "pg_listening_channels" && args.is_empty() && is_built_in(&call.name) {
-            // A routine cannot return a set.
-            let channels = self.built_in("_pg_listening_channels", args)?;
-            return self.built_in("unnest", vec![channels]);
-        }
         let resolved = Callable::resolve(self.cx, call, args.iter().map(|arg| arg.ty).collect(), is_stored);
         let Resolved { function: callable, args: types, result } = match (resolved, &args[..]) {
             (Err(error), [arg]) if is_built_in(&call.name) => {

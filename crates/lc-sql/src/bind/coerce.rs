@@ -17,12 +17,6 @@ use crate::system::PG_CATALOG;
 /// The protocol counts parameters in 16 bits.
 const PARAMETERS_MAX: usize = 65535;
 
-/// PostgreSQL's types that Lightcone lacks.
-const UNSUPPORTED_TYPES: &str = "bit varbit money xml macaddr macaddr8 point line lseg box path polygon circle \
-    tsvector tsquery jsonpath pg_lsn cid regconfig regdictionary int4range int8range numrange tsrange tstzrange daterange \
-    int4multirange int8multirange nummultirange tsmultirange tstzmultirange datemultirange txid_snapshot pg_snapshot \
-    event_trigger anyrange anymultirange anycompatiblenonarray anycompatiblerange anycompatiblemultirange";
-
 /// The type of the values of a named type, and its modifier.
 pub(crate) fn resolve_type(cx: &Context, written: &ast::TypeName) -> Result<(Type, i32)> {
     resolve_declared(cx, written).map(|declared| (declared.ty, declared.typmod))
@@ -37,13 +31,15 @@ pub(crate) fn resolve_declared(cx: &Context, written: &ast::TypeName) -> Result<
     let built_in = if is_built_in(&written.name) { Type::from_name(name).filter(exists) } else { None };
     let find = |name| cx.schema.find_type(cx.session.search_path(), schema.as_deref(), name);
     let found = built_in.or_else(|| find(name)).or_else(|| find(name.strip_prefix('_')?).map(Type::array));
-    match found {
+    let absent = crate::system::absent_type(name);
+    let standard = || absent?.domain_base().filter(|_| schema.as_deref() == Some("information_schema"));
+    match found.or_else(standard) {
         Some(ty) if !written.array || ty.array().oid() != 0 => {
             let typmod = ty.base().typmod(&written.modifiers).map_err(|error| error.at(pos.0))?;
             let declared = cx.schema.declared(if written.array { ty.array() } else { ty }, typmod);
             declared.ok_or_else(|| error!(FEATURE_NOT_SUPPORTED, "an array of a domain over an array is not supported"))
         }
-        _ if UNSUPPORTED_TYPES.split(' ').any(|known| known == name) => {
+        _ if absent.is_some_and(|it| it.domain_base().is_none()) => {
             Err(error!(FEATURE_NOT_SUPPORTED, "type \"{name}\" is not supported").at(pos.0))
         }
         _ => Err(error!(UNDEFINED_OBJECT, "type \"{name}\" does not exist").at(pos.0)),
@@ -107,7 +103,7 @@ impl Binder<'_, '_> {
 
     fn convert_with(&mut self, expr: Expr, to: Type, typmod: i32, explicit: bool) -> Result<Expr> {
         match (&expr.op, expr.ty) {
-            (_, from) if from == to => Ok(expr),
+            (_, from) if from == to || to == Type::ANYARRAY && from.is_array() => Ok(expr),
             (Op::Row(_), Type::RECORD) if to.kind() == TypeKind::Composite => self.row_as(expr, to, explicit),
             (Op::Constant(Value::Null), Type::UNKNOWN) => Ok(Expr { ty: to, ..expr }),
             (Op::Constant(Value::Text(text)), Type::UNKNOWN) => {

@@ -144,8 +144,13 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn open_table(&mut self, table: Arc<Table>) -> Result<(Target, Range)> {
-        let ((first, range), rules, schema) =
+        let ((first, mut range), rules, schema) =
             (self.table_range(&table), table::rules(self.cx, &table)?, self.cx.schema.clone());
+        for (_, column) in &mut range.system {
+            if let Op::RowVersion { is_latest, .. } = &mut column.op {
+                *is_latest = true;
+            }
+        }
         self.effects.writes.insert(table.oid);
         self.effects.runs_code |= rules.runs_code;
         table

@@ -66,7 +66,9 @@ impl Binder<'_, '_> {
             None => schema.find_relation(path, Some(namespace), name).map(Found::User),
         };
         let implicit = Some("pg_catalog").filter(|catalog| !path.iter().any(|listed| listed == catalog));
+        let in_system_view = self.views.last().is_some_and(|view| view.oid < lc_sql_types::FIRST_USER_OID);
         let found = match &written.schema {
+            None if in_system_view => system::table_named(name).map(|table| Found::System(table, String::new())),
             Some(namespace) => find(namespace),
             None => implicit.into_iter().chain(path.iter().map(String::as_str)).find_map(find),
         };
@@ -100,22 +102,8 @@ impl Binder<'_, '_> {
         }
         Ok(match found {
             Found::System(table, namespace) => {
-                let first = self.allocate(table.columns.len());
-                let column = |(index, &(name, ty)): (usize, &(&str, Type))| Output {
-                    origin: Some((table.oid, index as u16 + 1)),
-                    is_hidden: name == "tableoid",
-                    ..Output::new(name, system_column(first + index, ty))
-                };
-                let mut range = Range::new(&name.name, table.columns.iter().enumerate().map(column).collect());
-                range.namespace = Some(namespace);
-                range.primary_key.extend(table.columns.first().filter(|column| column.0 == "oid").map(|_| first));
-                (
-                    Node::new(
-                        Step::System(Box::new(SystemScan { table, alias: alias.clone(), first, key: None })),
-                        vec![],
-                    ),
-                    range,
-                )
+                let (node, range) = self.system_relation(table, alias)?;
+                (node, Range { namespace: Some(namespace), ..range })
             }
             Found::User(Relation::Table(table)) => {
                 let (first, range) = self.table_range(table);
@@ -132,6 +120,28 @@ impl Binder<'_, '_> {
                 return Err(error!(WRONG_OBJECT_TYPE, "\"{}\" is an index", name.name).at(name.pos.0));
             }
         })
+    }
+
+    fn system_relation(&mut self, table: &'static SystemTable, alias: &str) -> Result<(Node, Range)> {
+        let first = self.allocate(table.columns.len());
+        let node = match table.view() {
+            None => Node::new(
+                Step::System(Box::new(SystemScan { table, alias: alias.to_owned(), first, key: None })),
+                vec![],
+            ),
+            Some(view) => {
+                let (node, inner) = self.in_view(view, Self::derived_table)?;
+                node.map((first..).zip(inner.columns.into_iter().map(|column| column.expr)).collect())
+            }
+        };
+        let column = |(index, &(name, ty)): (usize, &(&str, Type))| Output {
+            origin: Some((table.oid, index as u16 + 1)),
+            is_hidden: name == "tableoid",
+            ..Output::new(name, system_column(first + index, ty))
+        };
+        let mut range = Range::new(table.name, table.columns.iter().enumerate().map(column).collect());
+        range.primary_key.extend(table.columns.first().filter(|column| column.0 == "oid").map(|_| first));
+        Ok((node, range))
     }
 
     /// Within a view, the columns have the names that they had when the view was created.
@@ -173,7 +183,9 @@ impl Binder<'_, '_> {
         range.primary_key = keys.filter_map(|key| Some(first + table.position(key.column()?))).collect();
         range.lockable = Ok(vec![(table.clone(), first + table.columns.len())]);
         let row_id = Expr::slot(first + table.columns.len(), Type::TID);
-        range.system = vec![("ctid", row_id), ("tableoid", Expr::constant(table.oid, Type::OID))];
+        let version =
+            Expr::new(Op::RowVersion { storage: table.storage, is_latest: false }, vec![row_id.clone()], Type::XID);
+        range.system = vec![("ctid", row_id), ("xmin", version), ("tableoid", Expr::constant(table.oid, Type::OID))];
         (first, range)
     }
 

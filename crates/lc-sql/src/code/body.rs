@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::plpgsql::{Action, Code, Source};
 use lc_sql_syntax::{parse_plpgsql, parse_sql_function};
-use lc_sql_types::{Result, Type, Volatility};
+use lc_sql_types::{Result, Type};
 
 use super::StoredCall;
 use super::compiled::Compiled;
@@ -13,7 +13,7 @@ use super::frame::Frame;
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::routine::Routine;
-use crate::schema::{Body, Function, Header, Parameter, ParsedBody, Schema};
+use crate::schema::{Body, Function, Header, Parameter, Schema};
 use crate::session::State;
 
 /// They follow `found` in a trigger's function.
@@ -86,22 +86,8 @@ impl Function {
 
 /// The function that a `DO` runs.
 pub(crate) fn anonymous(cx: &Context, body: &str) -> Result<Arc<Function>> {
-    let (name, owner) = ("inline_code_block".to_owned(), String::new());
-    let function = Function {
-        header: Header { oid: 0, namespace: 0, name, owner, grant_id: 0, comment: None, owner_key: 0, created_ms: 0 },
-        is_procedure: true,
-        parameters: Vec::new(),
-        result: Type::VOID.into(),
-        returns_set: false,
-        body: Body::Plpgsql(body.to_owned()),
-        volatility: Volatility::Volatile,
-        is_strict: false,
-        is_definer: false,
-        is_public: true,
-        settings: Vec::new(),
-        hints: Vec::new(),
-        parsed: ParsedBody::default(),
-    };
+    let function =
+        Function::procedure(Header::without_grants(0, 0, "inline_code_block", ""), Body::Plpgsql(body.to_owned()));
     function.code(cx.session).map(|_| Arc::new(function))
 }
 
@@ -152,7 +138,7 @@ pub(crate) fn check_body(cx: &mut Context, function: &Arc<Function>) -> Result<O
     super::within(cx, &Function { is_definer: false, ..Function::clone(function) }, |mut cx| {
         let compiled = Compiled::get(&mut cx, &call, None)?;
         let mut frame = Frame::new(cx, &compiled, &call, None);
-        let mut last = None;
+        let mut last = (code.body.is_empty() && !function.is_plpgsql()).then_some(None);
         for instruction in code.body.iter().filter(|_| !function.is_plpgsql() && !code.may_change_schema) {
             if let Action::Run(Source::Static(sql), _) = &instruction.action {
                 last = Some(sql.statement.is_preparable().then(|| frame.plan(sql)).transpose()?);

@@ -33,8 +33,12 @@ pub(crate) fn place_zone(cx: &mut Context, zone: &ZoneConfig) -> Result<()> {
 }
 
 impl Restore {
-    pub fn open(session: &State, database: &str, time_ms: u64) -> Result<Restore> {
-        let past = session.host.past(database, time_ms, &|| session.check_interrupts())?;
+    /// Without a time, it reads a template.
+    pub fn open(session: &State, database: &str, time_ms: Option<u64>) -> Result<Restore> {
+        let past = match time_ms {
+            Some(time_ms) => session.host.past(database, time_ms, &|| session.check_interrupts())?,
+            None => session.host.template(database)?,
+        };
         Ok(Restore { old: Arc::new(Schema::stored(&*past.maps)?), past })
     }
 

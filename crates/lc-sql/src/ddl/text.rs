@@ -15,6 +15,7 @@ use super::without_position;
 use crate::bind::{Clause, Dependencies, RowExpr, resolve_declared, resolve_type};
 use crate::context::Context;
 use crate::schema::{Body, ColumnDefault, ConstraintKind, Expression, KeySource, Object, Oid, Schema, Table, View};
+pub(super) use crate::system::namespace_name;
 
 /// Checks an expression over a table's row, and locks the objects that it names. Also returns it bound.
 pub(super) fn store(
@@ -141,10 +142,6 @@ pub(super) fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
         }
     }
     all
-}
-
-pub(super) fn namespace_name(schema: &Schema, oid: Oid) -> Option<&str> {
-    if oid == crate::system::PG_CATALOG { Some("pg_catalog") } else { Some(&schema.namespace(oid)?.name) }
 }
 
 /// The name of an object or index, with its namespace.

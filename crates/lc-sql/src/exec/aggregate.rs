@@ -5,11 +5,11 @@
 
 use std::cmp::Ordering;
 
-use lc_sql_types::{Accumulator, Body, Error, Result, Type, Value};
+use lc_sql_types::{Accumulator, Body, Error, Result, Sorted, Type, Value};
 
 use super::rows::RowSet;
 use super::sort::compare;
-use super::spill::{SeenRows, Sorter};
+use super::spill::{SeenRows, Sorter, Spool};
 use super::{Inputs, Machine, Rows};
 use crate::plan::Callee;
 use crate::plan::node::{Aggregate, AggregateCall};
@@ -130,17 +130,17 @@ impl CallState {
             return self.running[group].value(&call.callee, call.result, m);
         }
         if let Body::OrderedSet(body) = call.callee.function.body {
-            let (mut values, mut direct, mut memory) = (Vec::new(), Vec::new(), m.cx.reserve());
-            self.visit_ordered(call, group, m, |args, _| {
-                values.extend(args[0].non_null().cloned());
-                memory.grow(args[0].memory_bytes())
+            let (mut values, mut direct) = (Spool::default(), Vec::new());
+            self.visit_ordered(call, group, m, |args, m| {
+                if args[0].is_null() { Ok(()) } else { values.push(&args[..1], &[], m) }
             })?;
             m.eval_into(&call.direct, &mut direct)?;
-            return if direct.iter().any(Value::is_null) {
-                Ok(Value::Null)
-            } else {
-                body(&m.call(&call.callee, call.result), &direct, &values)
-            };
+            let sorted = Sorted { count: values.len(), get: &|at| values.with(at, |row| row[0].clone()) };
+            let is_null = direct.iter().any(Value::is_null);
+            let value =
+                if is_null { Ok(Value::Null) } else { body(&m.call(&call.callee, call.result), &direct, sorted) };
+            values.clear(m);
+            return value;
         }
         let mut running = Running::new(&call.callee, m)?;
         if self.is_full {

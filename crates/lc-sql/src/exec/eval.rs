@@ -120,8 +120,10 @@ impl Machine<'_, '_> {
                 self.eval(invariant).inspect(|value| self.vars.caches[*cache] = Some(value.clone()))
             }
             (Op::Subquery { id, volatile }, args) => self.subquery(*id, args, *volatile && !args.is_empty()),
-            (Op::Member, [value, list]) => match (self.eval(value)?, self.listed_subquery(list)) {
-                (value, Some((id, args))) => self.is_member(value, id, args).map(Value::from),
+            (Op::Member | Op::RowMember, [value, list]) => match (self.eval(value)?, self.listed_subquery(list)) {
+                (value, Some((id, args))) => {
+                    self.is_member((value, expr.op == Op::RowMember), id, args).map(Value::from)
+                }
                 (value, None) => self.eval(list).and_then(|list| self.apply(expr, &mut [value, list])),
             },
             (_, [only]) => self.eval(only).and_then(|only| self.apply(expr, &mut [only])),
@@ -142,6 +144,9 @@ impl Machine<'_, '_> {
             (Op::Routine(routine), args) if routine.strict && args.iter().any(Value::is_null) => Value::Null,
             (Op::Routine(routine), args) => (routine.call)(self.cx, args)?,
             (Op::Stored(call), args) => crate::code::call(self.cx, call, args)?,
+            (Op::RowVersion { storage, is_latest }, [Value::Int(id)]) => {
+                crate::table::row_version(self.cx.txn, self.snapshot, (*storage, id.cast_unsigned()), *is_latest)?
+            }
             (Op::Conform { declared, explicit }, [value]) => conform(self.cx, mem::take(value), *declared, *explicit)?,
             (Op::Cast { cast, .. }, [value]) => cast.apply(mem::take(value), self.cx)?,
             (Op::Typmod { explicit }, [value]) => mem::take(value).apply_typmod(expr.ty, expr.typmod, *explicit)?,
@@ -237,13 +242,7 @@ impl Machine<'_, '_> {
         }
         for other in uncertain {
             self.tick()?;
-            if row
-                .as_array()?
-                .items
-                .iter()
-                .zip(&other.as_array()?.items)
-                .all(|(a, b)| a.is_null() || b.is_null() || a == b)
-            {
+            if may_equal(row, other)? {
                 return Ok(Value::Null);
             }
         }
@@ -265,7 +264,12 @@ impl Machine<'_, '_> {
     }
 }
 
-fn has_null(row: &Value) -> bool {
+/// Whether two rows differ in no field that both have.
+pub(super) fn may_equal(row: &Value, other: &Value) -> Result<bool> {
+    Ok(row.as_array()?.items.iter().zip(&other.as_array()?.items).all(|(a, b)| a.is_null() || b.is_null() || a == b))
+}
+
+pub(super) fn has_null(row: &Value) -> bool {
     matches!(row, Value::Array(fields) if fields.items.iter().any(Value::is_null))
 }
 

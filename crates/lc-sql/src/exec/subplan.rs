@@ -5,6 +5,7 @@ use std::mem;
 use lc_sql_types::{Result, Value, bail};
 use smallvec::SmallVec;
 
+use super::eval::{has_null, may_equal};
 use super::spill::SeenRows;
 use super::{Cursor, Machine, Spool};
 use crate::plan::node::Usage;
@@ -28,6 +29,8 @@ struct Members {
     values: SeenRows,
     has_value: bool,
     has_null: bool,
+    /// For `(a, b) IN`, the distinct rows without a NULL, and those with one.
+    rows: [Spool; 2],
 }
 
 impl Machine<'_, '_> {
@@ -83,34 +86,52 @@ impl Machine<'_, '_> {
         Ok(self.vars.subplans[id].value.clone())
     }
 
-    /// The subquery, if any, from which the list of an [`Op::Member`] is sorted once.
+    /// The subquery, if any, from which the list of an [`Op::Member`] or [`Op::RowMember`] is sorted once.
     pub(super) fn listed_subquery<'e>(&self, list: &'e Expr) -> Option<(usize, &'e [Expr])> {
-        let sorted = list.args.first().filter(|it| matches!((&list.op, &it.op), (Op::Once(_), Op::Sorted)))?;
+        let sorted =
+            list.args.first().filter(|it| matches!((&list.op, &it.op), (Op::Once(_), Op::Sorted | Op::SortedRows)))?;
         let id = sorted.args[0].subplan().filter(|id| self.subplans[*id].usage == Usage::Array)?;
         Some((id, &sorted.args[0].args))
     }
 
     /// `value IN (subquery)`, where the subquery's arguments never change.
-    pub(super) fn is_member(&mut self, value: Value, id: usize, args: &[Expr]) -> Result<Option<bool>> {
-        let mut members = self.vars.subplans[id].members.take().map_or_else(|| self.members(id, args), Ok)?;
-        let is_null = value.is_null();
+    pub(super) fn is_member(
+        &mut self,
+        (value, is_row): (Value, bool),
+        id: usize,
+        args: &[Expr],
+    ) -> Result<Option<bool>> {
+        let mut members = self.vars.subplans[id].members.take().map_or_else(|| self.members(id, args, is_row), Ok)?;
+        let is_partial = is_row && has_null(&value);
         members.values.recent.key.splice(.., [value]);
-        let found = members.values.find()?.is_some();
-        let is_unknown = !found && (members.has_null || is_null && members.has_value);
+        let (found, value) = (!is_partial && members.values.find()?.is_some(), &members.values.recent.key[0]);
+        let mut is_unknown = members.has_null || value.is_null() && members.has_value;
+        for rows in members.rows.iter().skip(usize::from(!is_partial)) {
+            for at in 0..rows.len() {
+                if found || is_unknown {
+                    break;
+                }
+                self.tick()?;
+                is_unknown = rows.with(at, |other| may_equal(value, &other[0]))??;
+            }
+        }
         self.vars.subplans[id].members = Some(members);
-        Ok((!is_unknown).then_some(found))
+        Ok((found || !is_unknown).then_some(found))
     }
 
-    fn members(&mut self, id: usize, args: &[Expr]) -> Result<Box<Members>> {
+    fn members(&mut self, id: usize, args: &[Expr], are_rows: bool) -> Result<Box<Members>> {
         let mut members = Box::<Members>::default();
         self.enter(id, args, true)?;
         while self.pull(id)? {
             members.values.recent.set_key(&self.subplans[id].outputs, self)?;
             if members.values.recent.key[0].is_null() {
                 members.has_null = true;
-            } else {
-                members.has_value = true;
-                members.values.insert(self)?;
+                continue;
+            }
+            members.has_value = true;
+            if members.values.insert(self)?.1 && are_rows {
+                let row = &members.values.recent.key;
+                members.rows[usize::from(has_null(&row[0]))].push(row, &[], self)?;
             }
         }
         Ok(members)

@@ -112,6 +112,11 @@ pub(crate) enum Op {
     /// The same for `(a, b) IN (query)`. Each row is an array, and those that contain a NULL sort last.
     SortedRows,
     RowMember,
+    /// `xmin` of the row with an id. The target of a change has it as of now, and not as of the statement's snapshot.
+    RowVersion {
+        storage: lc_sql_txn::StorageId,
+        is_latest: bool,
+    },
 }
 
 /// A function with the actual types of its arguments.

@@ -122,6 +122,25 @@ impl Policy {
 }
 
 impl Function {
+    /// One without parameters that anybody may call.
+    pub fn procedure(header: Header, body: Body) -> Function {
+        Function {
+            header,
+            is_procedure: true,
+            parameters: Vec::new(),
+            result: Type::VOID.into(),
+            returns_set: false,
+            body,
+            volatility: Volatility::Volatile,
+            is_strict: false,
+            is_definer: false,
+            is_public: true,
+            settings: Vec::new(),
+            hints: Vec::new(),
+            parsed: ParsedBody::default(),
+        }
+    }
+
     pub fn inputs(&self) -> impl Iterator<Item = &Parameter> {
         self.parameters.iter().filter(|it| it.mode.is_input())
     }
@@ -193,5 +212,13 @@ impl Object {
 
     pub fn policies_mut(&mut self) -> Option<&mut Vec<Policy>> {
         if let Self::Table(table) = self { Some(&mut Arc::make_mut(table).security.policies) } else { None }
+    }
+}
+
+impl Header {
+    /// The header of an object that is not stored.
+    pub fn without_grants(oid: Oid, namespace: Oid, name: &str, owner: &str) -> Header {
+        let (name, owner) = (name.to_owned(), owner.to_owned());
+        Header { oid, namespace, name, owner, grant_id: 0, comment: None, owner_key: 0, created_ms: 0 }
     }
 }

@@ -135,6 +135,16 @@ impl Cursor {
     }
 }
 
+/// A row of `pg_cursors`.
+pub(crate) struct DeclaredCursor {
+    pub name: String,
+    pub text: String,
+    pub is_held: bool,
+    pub is_binary: bool,
+    pub scrolls: bool,
+    pub created_micros: i64,
+}
+
 impl Session {
     /// Moves a cursor, and sends the rows that it passes.
     pub(super) fn send_rows(
@@ -168,12 +178,23 @@ impl Session {
         }
         let mut cursor = self.start(plan, values, scope, true)?;
         cursor.is_scrollable = declared.scroll.unwrap_or(!plan.locks);
+        let shown = Arc::new(DeclaredCursor {
+            name: declared.name.clone(),
+            text: parsed.text.to_string(),
+            is_held: declared.hold,
+            is_binary: declared.binary,
+            scrolls: cursor.is_scrollable,
+            created_micros: self.state.statement_micros,
+        });
         if declared.scroll == Some(true) {
             cursor.store_rest(&mut cursor.scope.clone().context(&self.txn, &mut self.state))?;
         }
         let mut portal =
             Portal::new(parsed.clone(), plan.columns.as_deref().map(Arc::from), Stage::Started(cursor, "SELECT"));
         (portal.is_held, portal.formats) = (declared.hold, Formats(vec![declared.binary.into()]));
+        self.state.declared_cursors.retain(|it| it.strong_count() > 0);
+        self.state.declared_cursors.push(Arc::downgrade(&shown));
+        portal.shown = Some(shown);
         self.add_portal(&declared.name, portal)?;
         Ok(Outcome::Complete("DECLARE CURSOR".to_owned()))
     }

@@ -26,7 +26,9 @@ impl Session {
         for option in options {
             let value = option.value.as_deref().unwrap_or("default");
             let is_default = match (option.name.as_str(), value.to_ascii_lowercase().as_str()) {
-                ("encoding", "utf8" | "utf-8" | "unicode") | ("template", "template0" | "template1") => true,
+                ("encoding", "utf8" | "utf-8" | "unicode")
+                | ("template", _)
+                | ("strategy", "wal_log" | "file_copy") => true,
                 (name, _) if locale::OPTIONS.contains(&name) => true,
                 ("tablespace", "pg_default") | ("connection_limit", "-1") => true,
                 ("owner", _) => true,
@@ -40,13 +42,22 @@ impl Session {
         let owner = options.iter().find(|option| option.name == "owner").and_then(|option| option.value.clone());
         // Another shard does not know the session's role.
         let owner = owner.or(self.state.settings.role.clone()).filter(|owner| *owner != self.state.user);
-        let creation = match locale::settings_for(options)? {
-            settings if settings.is_empty() && owner.is_none() => DatabaseChange::Create,
-            settings => {
-                self.txn.require_format(Format::Level15, "a database with a locale or another owner")?;
-                DatabaseChange::CreateWith { owner, settings }
-            }
-        };
+        let template =
+            options.iter().find(|option| option.name == "template").and_then(|option| option.value.as_deref());
+        let creation =
+            match (locale::settings_for(options)?, template.filter(|it| !["template0", "template1"].contains(it))) {
+                (_, Some(_)) if change.is_some() => {
+                    return Err(Error::unsupported("CREATE DATABASE with both a template and regions"));
+                }
+                (locale, Some(template)) => {
+                    return self.copy_template(name, self.find_database(template)?, owner, &locale).map(|()| tag);
+                }
+                (settings, None) if settings.is_empty() && owner.is_none() => DatabaseChange::Create,
+                (settings, None) => {
+                    self.txn.require_format(Format::Level15, "a database with a locale or another owner")?;
+                    DatabaseChange::CreateWith { owner, settings }
+                }
+            };
         self.state.host.change_database(name, creation)?;
         let Some(change) = change else { return Ok(tag) };
         let hint = "The database was created. Drop it, or run ALTER DATABASE ... SET PRIMARY REGION.";

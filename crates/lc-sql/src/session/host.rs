@@ -34,6 +34,11 @@ pub trait Host {
     fn addresses(&self) -> Option<[SocketAddr; 2]> {
         None
     }
+    /// Whether the client uses TLS.
+    fn is_encrypted(&self) -> bool {
+        false
+    }
+
     /// The most client sessions on this node, if there is a limit.
     fn connections_max(&self) -> Option<usize> {
         None
@@ -56,6 +61,11 @@ pub trait Host {
     fn past(&self, _database: &str, _time_ms: u64, _check: &dyn Fn() -> Result<()>) -> Result<Past> {
         Err(Error::unsupported("RESTORE on this server"))
     }
+    /// Reads a database of which the user is an owner, as it is now.
+    fn template(&self, _database: &str) -> Result<Past> {
+        Err(Error::unsupported("a template database on this server"))
+    }
+
     /// `None` if the server has no regions.
     fn cluster(&self) -> Option<&dyn Cluster> {
         None
@@ -101,8 +111,8 @@ pub enum DatabaseChange {
     Restore {
         /// The database in the archive.
         source: String,
-        /// Unix ms.
-        time_ms: u64,
+        /// Unix ms. `None` copies the running database, which is a template.
+        time_ms: Option<u64>,
     },
 }
 
@@ -128,6 +138,9 @@ pub struct Past {
 /// Among the settings of a database while `RESTORE DATABASE` fills it. No client may connect then, because a failed
 /// restore drops the database. No statement can set it.
 pub const IS_RESTORING: &str = "lightcone.is_restoring";
+
+/// Some tools connect to it in order to create databases. New databases do not copy it, so it stays empty.
+pub const EMPTY_TEMPLATE: &str = "template1";
 
 /// A row of `pg_database`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

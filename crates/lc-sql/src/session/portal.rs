@@ -69,6 +69,8 @@ pub(super) struct Portal {
     pub is_held: bool,
     /// The savepoints before its creation; `None` once its transaction has committed.
     pub savepoint_count: Option<u64>,
+    /// Keeps a cursor in `pg_cursors`.
+    pub shown: Option<Arc<super::cursor::DeclaredCursor>>,
     /// For the parameters of a named portal.
     memory: Option<Reservation>,
 }
@@ -91,6 +93,7 @@ impl Portal {
             stage,
             is_held: false,
             savepoint_count: None,
+            shown: None,
             memory: None,
         }
     }
@@ -256,7 +259,7 @@ impl Session {
         let sent = self.send_rows(&mut cursor, limit, Some((&*portal, out)))?;
         let outcome = match tag {
             _ if sent == limit => Outcome::Suspended,
-            "SHOW" | "EXPLAIN" | "CALL" | "DO" | "NOTIFY" => Outcome::Complete(tag.to_owned()),
+            "SHOW" | "EXPLAIN" | "CALL" | "DO" | "NOTIFY" | "SET" => Outcome::Complete(tag.to_owned()),
             _ if portal.columns.is_some() => Outcome::Complete(format!("{tag} {sent}")),
             _ => return Ok(Outcome::Complete(format!("{tag} {}", cursor.changed_rows))),
         };
@@ -293,6 +296,7 @@ fn tag_of(plan: &Plan) -> &'static str {
         Command::Call => "CALL",
         Command::Do => "DO",
         Command::Notify => "NOTIFY",
+        Command::Set => "SET",
         Command::Explain => "EXPLAIN",
     }
 }

@@ -53,7 +53,7 @@ impl Parsed {
             | S::Checkpoint => true,
             S::Set(_) | S::SetTransaction { .. } | S::Reset(_) | S::Show(_) | S::Discard(_) | S::Unlisten(_) => true,
             S::Deallocate(_) | S::Close(_) | S::Fetch { .. } | S::Listen(_) => true,
-            S::Merge(_) | S::Call(_) | S::Do(_) | S::Notify { .. } => false,
+            S::Merge(_) | S::Call(_) | S::Do(_) | S::Notify { .. } | S::ImportSnapshot(_) => false,
             S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::Execute { .. } => false,
             S::Ddl(_) | S::Copy(_) | S::SetConstraints { .. } | S::Lock { .. } | S::Vacuum { .. } => false,
             S::Prepare { .. } | S::DeclareCursor(_) | S::AlterDatabaseRegions { .. } => false,
@@ -85,7 +85,7 @@ impl Parsed {
 
 pub(crate) fn has_plan(statement: &Statement) -> bool {
     match statement {
-        Statement::Call(_) | Statement::Do(_) | Statement::Notify { .. } => true,
+        Statement::Call(_) | Statement::Do(_) | Statement::Notify { .. } | Statement::ImportSnapshot(_) => true,
         Statement::Explain { .. } => executed(statement).is_none(),
         _ => statement.is_preparable(),
     }

@@ -16,7 +16,7 @@ impl Session {
     pub(super) fn restore_table(&mut self, name: &Name, time: &str, into: &Name) -> Result<String> {
         let time_ms = self.admit_restore(time)?;
         self.without_commit(|cx| restore::claim_name(cx, into).map(drop))?;
-        let restore = Restore::open(&self.state, &self.state.database.name, time_ms)?;
+        let restore = Restore::open(&self.state, &self.state.database.name, Some(time_ms))?;
         self.copy_selection(&restore, |cx| restore.select_table(cx, name, into)).map(|()| "RESTORE".to_owned())
     }
 
@@ -27,23 +27,34 @@ impl Session {
             let error = error!(DUPLICATE_DATABASE, "database \"{into}\" already exists");
             return Err(error.with_hint("Give the copy another name with INTO."));
         }
-        let restore = Restore::open(&self.state, name, time_ms)?;
+        let restore = Restore::open(&self.state, name, Some(time_ms))?;
         let ((creation, regions), opening) = (restore.plan_database(&self.state)?, restore.opening());
         drop(restore);
+        let contents = DatabaseChange::Restore { source: name.to_owned(), time_ms: Some(time_ms) };
+        let steps = regions.into_iter().map(DatabaseChange::Regions).chain([contents]);
+        self.create_filled(into, creation, steps.collect(), opening).map(|()| "RESTORE")
+    }
+
+    /// Creates a database that is closed to clients, fills it and opens it. It is dropped if a step fails.
+    pub(super) fn create_filled(
+        &self,
+        name: &str,
+        creation: DatabaseChange,
+        steps: Vec<DatabaseChange>,
+        opening: DatabaseChange,
+    ) -> Result<()> {
         let host = &self.state.host;
-        host.change_database(into, creation)?;
-        let left_over = |error: Error| error.with_hint(format!("Drop the database \"{into}\", which is left over."));
-        let contents = DatabaseChange::Restore { source: name.to_owned(), time_ms };
-        let mut changes = regions.into_iter().map(DatabaseChange::Regions).chain([contents]);
-        if let Err(error) = changes.try_for_each(|change| host.change_database(into, change)) {
-            let is_dropped = host.change_database(into, DatabaseChange::Drop { ends_sessions: true }).is_ok();
+        host.change_database(name, creation)?;
+        let left_over = |error: Error| error.with_hint(format!("Drop the database \"{name}\", which is left over."));
+        if let Err(error) = steps.into_iter().try_for_each(|change| host.change_database(name, change)) {
+            let is_dropped = host.change_database(name, DatabaseChange::Drop { ends_sessions: true }).is_ok();
             return Err(if is_dropped { error } else { left_over(error) });
         }
-        host.change_database(into, opening).map(|()| "RESTORE").map_err(left_over)
+        host.change_database(name, opening).map_err(left_over)
     }
 
     /// Fills the session's new database, at its main primary. The caller commits.
-    pub fn restore_objects(&mut self, source: &str, time_ms: u64) -> Result<()> {
+    pub fn restore_objects(&mut self, source: &str, time_ms: Option<u64>) -> Result<()> {
         let restore = Restore::open(&self.state, source, time_ms)?;
         self.copy_selection(&restore, |cx| restore.select_all(cx))
     }

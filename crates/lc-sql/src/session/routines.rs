@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use lc_sql_txn::LockMode::{self, Exclusive, Share};
 use lc_sql_txn::LockWait::{self, NoWait, Wait};
-use lc_sql_txn::{LockName, Waiter};
-use lc_sql_types::{Inet, Result, Type, Value, bail, error};
+use lc_sql_txn::{Isolation, LockName, Waiter};
+use lc_sql_types::{Error, Inet, Result, Type, Value, bail, error};
 
 use super::Signalled;
 use crate::context::Context;
@@ -45,9 +45,16 @@ routines! {
     Routine::new("pg_is_in_recovery", &[], Type::BOOL, |cx, _| Ok((cx.session.settings.get("in_hot_standby")? == "on").into())),
     Routine::new("txid_current", &[], Type::INT8, transaction_id).at_primary(),
     Routine::new("pg_current_xact_id", &[], Type::XID8, transaction_id).at_primary(),
+    Routine::new("txid_current_if_assigned", &[], Type::INT8, assigned_transaction_id),
+    Routine::new("pg_current_xact_id_if_assigned", &[], Type::XID8, assigned_transaction_id),
+    Routine::new("pg_export_snapshot", &[], Type::TEXT, export_snapshot).volatile(),
+    Routine::new("_pg_import_snapshot", &[Type::TEXT], Type::VOID, import_snapshot).volatile(),
+    Routine::new("getpgusername", &[], Type::NAME, user),
+    Routine::new("pg_conf_load_time", &[], Type::TIMESTAMPTZ, start_time),
+    Routine::new("lightcone_panic", &[], Type::VOID, panic).volatile(),
     Routine::new("pg_trigger_depth", &[], Type::INT4, |cx, _| Ok(Value::Int(cx.session.code.trigger_depth as i64))),
     Routine::new("pg_notify", &[Type::TEXT, Type::TEXT], Type::VOID, super::notifications::notify).volatile().at_primary().lax(),
-    Routine::new("pg_postmaster_start_time", &[], Type::TIMESTAMPTZ, |cx, _| Ok(cx.session.host.start_micros().map(Value::from_unix_micros).into())),
+    Routine::new("pg_postmaster_start_time", &[], Type::TIMESTAMPTZ, start_time),
     Routine::new("_pg_listening_channels", &[], Type::TEXT.array(), |cx, _| Ok(Value::array(cx.session.settings.channels().map(|it| Value::text(it.0)).collect()))),
     Routine::new("current_query", &[], Type::TEXT, |cx, _| Ok(cx.session.meter.query().into())).volatile(),
     Routine::new("setseed", &[Type::FLOAT8], Type::VOID, super::seed::set_seed).volatile(),
@@ -56,6 +63,7 @@ routines! {
         .volatile(),
     Routine::new("pg_terminate_backend", &[Type::INT4], Type::BOOL, |cx, pid| signal(cx, pid, true))
         .volatile(),
+    Routine::new("pg_terminate_backend", &[Type::INT4, Type::INT8], Type::BOOL, terminate_and_wait).volatile(),
     Routine::new("pg_advisory_unlock_all", &[], Type::VOID, unlock_all).volatile(),
     ;
     "pg_advisory_lock" VOID at_main |cx, key| lock_for_session(cx, key, Exclusive, Wait),
@@ -112,6 +120,47 @@ fn port(address: SocketAddr) -> Value {
 fn transaction_id(cx: &mut Context, _: &[Value]) -> Result<Value> {
     let id = cx.session.transaction_id.map_or_else(|| cx.txn.next_row_id(), Ok)?;
     Ok(Value::Int(*cx.session.transaction_id.insert(id) as i64))
+}
+
+fn assigned_transaction_id(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    if cx.session.transaction_id.is_some() || cx.txn.has_writes() { transaction_id(cx, args) } else { Ok(Value::Null) }
+}
+
+fn start_time(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    Ok(cx.session.host.start_micros().map(Value::from_unix_micros).into())
+}
+
+fn export_snapshot(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    // Other transactions take the partitions into their snapshot one by one.
+    let settings = &cx.session.settings;
+    if cx.schema.regions().is_some() && (!settings.is_read_only || settings.isolation == Isolation::ReadCommitted) {
+        return Err(Error::unsupported("in a database with regions, a snapshot of such a transaction")
+            .with_hint("Begin it with ISOLATION LEVEL REPEATABLE READ, READ ONLY."));
+    }
+    let id = format!("{:016X}", cx.session.host.random());
+    cx.txn.export_snapshot(&cx.snapshot, &id).map(|()| id.into())
+}
+
+fn import_snapshot(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    cx.txn.import_snapshot(args[0].as_str()?).map(|()| Value::text(""))
+}
+
+/// Lets operators and tests see that a bug ends only its own session.
+fn panic(cx: &mut Context, _: &[Value]) -> Result<Value> {
+    assert!(!cx.session.is_superuser(), "a superuser has called lightcone_panic()");
+    bail!(INSUFFICIENT_PRIVILEGE, "lightcone_panic() needs a superuser")
+}
+
+fn terminate_and_wait(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let (pid, timeout) = (args[0].as_int()? as u32, Duration::from_millis(args[1].as_int()?.max(0).unsigned_abs()));
+    let (end, is_signalled) = (cx.session.now().saturating_add(timeout), signal(cx, args, true)?);
+    while !timeout.is_zero() && cx.session.overview().sessions.contains_key(&pid) {
+        if cx.session.now() >= end {
+            return Ok(false.into());
+        }
+        sleep(cx, &[Value::Float(0.02)])?;
+    }
+    Ok(is_signalled)
 }
 
 fn sleep(cx: &mut Context, seconds: &[Value]) -> Result<Value> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use definitions::names_in;
-use definitions::{DEFINITIONS, Definition, Kind, timeout};
+use definitions::{Definition, Kind, timeout};
 use lc_sql_syntax::ast::{Set, SetValue};
 use lc_sql_txn::{Format, Isolation, Transaction};
 use lc_sql_types::{Collation, Encoding, Error, Result, Style, Zone, bail, error, quote_ident};
@@ -174,7 +174,9 @@ impl Settings {
             let (default, is_fixed) = (it.describe(it.default).2, it.kind == Kind::Fixed);
             SettingInfo { name: it.name, value, unit, kind, description: it.description, default, is_fixed }
         };
-        DEFINITIONS.iter().map(info).collect()
+        let mut all = Vec::from_iter(Definition::all().map(info));
+        all.sort_by_cached_key(|it| it.name.to_ascii_lowercase());
+        all
     }
 
     /// The settings after `SET`, or after `RESET` if there is no value.

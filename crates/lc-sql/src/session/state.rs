@@ -76,6 +76,7 @@ pub(crate) struct State {
     /// The unnamed statement has the empty name.
     pub prepared: BTreeMap<String, Prepared>,
     pub(super) prepared_bytes: usize,
+    pub declared_cursors: Vec<std::sync::Weak<super::cursor::DeclaredCursor>>,
     pub region: String,
     pub(super) process: Arc<Process>,
     pub(super) notices: Vec<(Severity, Error)>,
@@ -110,6 +111,10 @@ impl State {
             .collect();
         let mut settings = Settings::new(&user, &region, is_superuser(&*host, &user), defaults, settings)?;
         host.connections_max().into_iter().for_each(|count| settings.preset("max_connections", &count.to_string()));
+        host.addresses().into_iter().for_each(|[_, server]| settings.preset("port", &server.port().to_string()));
+        if host.is_encrypted() {
+            settings.preset("ssl", "on");
+        }
         let (now, name) = (host.wall_micros(), database.name.clone());
         let client = host.addresses().map(|[client, _]| client);
         let activity =
@@ -142,6 +147,7 @@ impl State {
             dropped_at_commit: Vec::new(),
             prepared: BTreeMap::new(),
             prepared_bytes: 0,
+            declared_cursors: Vec::new(),
             notices: Vec::new(),
             notice_bytes: 0,
             freshness: Freshness::Strong,

@@ -371,6 +371,7 @@ impl<'a> Describer<'a, '_> {
                 self.mentioned.push((*id, format!("SubPlan {}", id + 1)));
                 format!("(SubPlan {})", id + 1)
             }
+            Op::RowVersion { .. } => "xmin".to_owned(),
             Op::Conform { .. } | Op::Stack | Op::Once(_) | Op::Sorted | Op::SortedRows => args.concat(),
         }
     }

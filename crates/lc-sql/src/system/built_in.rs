@@ -1,5 +1,6 @@
 //! The catalogs that are the same in every database: functions, operators, access methods and the like.
 
+use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use lc_sql_types::{Body, Interval, Result, Type, TypeKind, Volatility, Zone};
@@ -16,6 +17,8 @@ pub(super) const TABLESPACE: Oid = 1663;
 pub(super) const INTERNAL_LANGUAGE: Oid = 12;
 pub(super) const SQL_LANGUAGE: Oid = 14;
 pub(super) const PLPGSQL_LANGUAGE: Oid = 13571;
+pub(super) const LANGUAGES: [(Oid, &str); 3] =
+    [(INTERNAL_LANGUAGE, "internal"), (SQL_LANGUAGE, "sql"), (PLPGSQL_LANGUAGE, "plpgsql")];
 
 /// A row of `pg_proc`. Its oid is its position in [`PROCEDURES`], from 1.
 pub(super) struct Procedure {
@@ -220,7 +223,7 @@ pub(super) fn access_methods(rows: &mut Rows) -> Result<()> {
 }
 
 pub(super) fn languages(rows: &mut Rows) -> Result<()> {
-    for (oid, name) in [(INTERNAL_LANGUAGE, "internal"), (SQL_LANGUAGE, "sql"), (PLPGSQL_LANGUAGE, "plpgsql")] {
+    for (oid, name) in LANGUAGES {
         row! { rows;
             oid: oid, lanname: name, lanowner: rows.role(SYSTEM_OWNER), lanispl: oid == PLPGSQL_LANGUAGE,
             lanpltrusted: oid != INTERNAL_LANGUAGE,
@@ -239,6 +242,18 @@ pub(super) fn time_zones(rows: &mut Rows) -> Result<()> {
         let (abbreviation, seconds, is_dst) = zone.describe(rows.cx.session.transaction_micros);
         let offset = Interval { months: 0, days: 0, micros: i64::from(seconds) * 1_000_000 };
         row! { rows; name: zone.name(), abbrev: abbreviation, utc_offset: offset, is_dst: is_dst }
+    }
+    Ok(())
+}
+
+/// The abbreviations that some zone has now.
+pub(super) fn zone_abbreviations(rows: &mut Rows) -> Result<()> {
+    let zones = Zone::names().into_iter().filter_map(|name| Zone::parse(&name));
+    let all = zones.map(|zone| zone.describe(rows.cx.session.transaction_micros));
+    let distinct = BTreeMap::from_iter(all.map(|(name, seconds, is_dst)| (name.to_string(), (seconds, is_dst))));
+    for (name, (seconds, is_dst)) in distinct.into_iter().filter(|it| it.0.starts_with(char::is_alphabetic)) {
+        let offset = Interval { months: 0, days: 0, micros: i64::from(seconds) * 1_000_000 };
+        row! { rows; abbrev: name, utc_offset: offset, is_dst: is_dst }
     }
     Ok(())
 }

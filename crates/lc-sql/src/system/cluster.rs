@@ -52,10 +52,11 @@ pub(super) fn users(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn databases(rows: &mut Rows) -> Result<()> {
     for database in rows.cx.session.host.databases() {
-        let locale = DatabaseLocale::of(&database.settings);
+        let (locale, is_template) = (DatabaseLocale::of(&database.settings), database.name == crate::EMPTY_TEMPLATE);
         row! { rows;
             oid: database.oid, datname: database.name, datdba: rows.owner(&database.owner), encoding: UTF8,
-            datlocprovider: if locale.icu.is_some() { "i" } else { "c" }, datallowconn: true, datconnlimit: -1, dattablespace: TABLESPACE,
+            datlocprovider: if locale.icu.is_some() { "i" } else { "c" }, datistemplate: is_template,
+            datallowconn: true, datconnlimit: -1, dattablespace: TABLESPACE,
             datcollate: locale.collate, datctype: locale.ctype, daticulocale: locale.icu,
         }
     }
@@ -194,6 +195,16 @@ pub(super) fn prepared_statements(rows: &mut Rows) -> Result<()> {
         row! { rows;
             name: &**name, statement: &*text,
             parameter_types: array(prepared.parameters.iter().map(|ty| ty.oid())), from_sql: prepared.from_sql,
+        }
+    }
+    Ok(())
+}
+
+pub(super) fn cursors(rows: &mut Rows) -> Result<()> {
+    for cursor in rows.cx.session.declared_cursors.iter().filter_map(std::sync::Weak::upgrade) {
+        row! { rows;
+            name: &*cursor.name, statement: &*cursor.text, is_holdable: cursor.is_held, is_binary: cursor.is_binary,
+            is_scrollable: cursor.scrolls, creation_time: Value::from_unix_micros(cursor.created_micros),
         }
     }
     Ok(())

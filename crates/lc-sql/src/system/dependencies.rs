@@ -96,6 +96,7 @@ fn of_table(rows: &mut Rows, table: &Table) -> Result<()> {
         let default = (PG_ATTRDEF, default_oid(table, id), 0);
         add(rows, default, column(id), if table.column(id).is_generated() { INTERNAL } else { AUTOMATIC })?;
         of_expression(rows, default, expression)?;
+        expression.columns.iter().try_for_each(|id| add(rows, default, column(*id), NORMAL))?;
     }
     for index in &table.indexes {
         let own = (PG_CLASS, index.oid, 0);

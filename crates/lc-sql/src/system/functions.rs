@@ -12,15 +12,6 @@ use crate::context::Context;
 use crate::routine::Routine;
 use crate::schema::{Object, Oid, Relation};
 
-/// Each line has a name, the argument types of each overload, the result type and the body.
-macro_rules! routines {
-    ($ty:ident) => { Type::$ty };
-    ([$ty:ident]) => { Type::$ty.array() };
-    ($($name:ident $(($($arg:ident),*))|+ -> $result:tt = $body:expr;)+ ..$others:expr) => {
-        &[$($(Routine::new(stringify!($name), &[$(Type::$arg),*], routines!($result), $body),)+)+ $others]
-    };
-}
-
 pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_get_expr (PG_NODE_TREE, OID) | (PG_NODE_TREE, OID, BOOL) -> TEXT = |cx, args| {
         Ok(definition::print_tree(cx, args[0].as_str()?, oid(&args[1..])?, is_pretty(args))?.into())
@@ -31,7 +22,7 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_get_constraintdef (OID) | (OID, BOOL) -> TEXT = |cx, args| {
         Ok(definition::constraint_with_oid(cx, oid(args)?, is_pretty(args))?.into())
     };
-    pg_get_viewdef (OID) | (OID, BOOL) | (TEXT) | (TEXT, BOOL) -> TEXT = |cx, args| {
+    pg_get_viewdef (OID) | (OID, BOOL) | (OID, INT4) | (TEXT) | (TEXT, BOOL) -> TEXT = |cx, args| {
         Ok(deparse::view(cx, relation(cx, &args[0])?.map_or(0, Relation::oid), is_pretty(args))?.into())
     };
     pg_get_ruledef (OID) | (OID, BOOL) -> TEXT = rule_definition;
@@ -51,14 +42,10 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_get_function_sqlbody (OID) -> TEXT = |cx, args| {
         Ok(cx.schema.function(oid(args)?).map_or(Ok(None), |it| routines::sql_body(it))?.into())
     };
-    pg_opfamily_is_visible (OID) -> BOOL = no_such_object;
-    pg_get_partkeydef (OID) -> TEXT = no_such_object;
-    pg_get_statisticsobjdef_columns (OID) -> TEXT = no_such_object;
     pg_get_triggerdef (OID) | (OID, BOOL) -> TEXT = |cx, args| {
         Ok(members::trigger_definition(cx, oid(args)?, is_pretty(args))?.into())
     };
     pg_index_column_has_property (REGCLASS, INT4, TEXT) -> BOOL = index_column_property;
-    shobj_description (OID, NAME) -> TEXT = no_such_object;
     obj_description (OID) | (OID, NAME) -> TEXT = |cx, args| {
         comment(cx, &args[0], args.get(1).map(Value::as_str).transpose()?, &Value::Int(0))
     };
@@ -101,6 +88,7 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
         privileges::of_any_column;
     has_column_privilege (TEXT, TEXT, TEXT) | (OID, TEXT, TEXT) | (OID, INT2, TEXT) | (TEXT, INT2, TEXT)
         | (NAME, TEXT, TEXT, TEXT) | (NAME, OID, TEXT, TEXT) | (NAME, OID, INT2, TEXT)
+        | (NAME, TEXT, INT2, TEXT) | (OID, TEXT, INT2, TEXT) | (OID, TEXT, TEXT, TEXT)
         | (OID, OID, TEXT, TEXT) | (OID, OID, INT2, TEXT) -> BOOL = privileges::of_column;
     has_function_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
         | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
@@ -118,10 +106,17 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     has_database_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
         | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
         privileges::of_database;
+    has_type_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
+        privileges::of_type;
+    has_language_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)
+        | (OID, OID, TEXT) | (OID, TEXT, TEXT) -> BOOL =
+        privileges::of_language;
     pg_has_role (NAME, TEXT) | (OID, TEXT) | (NAME, NAME, TEXT) | (NAME, OID, TEXT)
         | (OID, OID, TEXT) | (OID, NAME, TEXT) -> BOOL = privileges::has_role;
 
     pg_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
+    pg_relation_size (REGCLASS, TEXT) -> INT8 = |cx, args| size(cx, &args[0], args[1].as_str()? == "main", false);
     pg_table_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, false);
     pg_indexes_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], false, true);
     pg_total_relation_size (REGCLASS) -> INT8 = |cx, args| size(cx, &args[0], true, true);
@@ -144,6 +139,9 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_encoding_to_char (INT4) -> NAME = |_, args| Ok(Encoding::name_of(args[0].as_int()?).unwrap_or_default().into());
     pg_char_to_encoding (NAME) -> INT4 = |_, args| Ok(Encoding::number_of(args[0].as_str()?).unwrap_or(-1).into());
     pg_client_encoding () -> NAME = |cx, _| Ok(cx.session.style().encoding.name().into());
+    pg_encoding_max_length (INT4) -> INT4 = |_, args| {
+        Ok(Encoding::name_of(args[0].as_int()?).map(|name| if name == "UTF8" { 4 } else { 1 }).into())
+    };
     getdatabaseencoding () -> NAME = |_, _| Ok("UTF8".into());
     ..Routine::new("format_type", &[Type::OID, Type::INT4], Type::TEXT, format_type).lax()
 };
@@ -161,7 +159,7 @@ fn oid(args: &[Value]) -> Result<Oid> {
 }
 
 fn is_pretty(args: &[Value]) -> bool {
-    matches!(args.last(), Some(Value::Bool(true)))
+    matches!(args, [.., Value::Bool(true)])
 }
 
 /// An unknown oid gives None, but an unknown name is an error.
@@ -181,17 +179,13 @@ pub(super) fn database(cx: &Context, wanted: &Value) -> Result<Option<Oid>> {
     }
 }
 
-/// Describes an object of a kind that cannot be created. PostgreSQL also returns NULL for an unknown oid.
-fn no_such_object(_: &mut Context, _: &[Value]) -> Result<Value> {
-    Ok(Value::Null)
-}
-
 fn format_type(cx: &mut Context, args: &[Value]) -> Result<Value> {
     let Value::Int(oid) = args[0] else { return Ok(Value::Null) };
     let typmod = args[1].non_null().map(Value::as_int).transpose()?.map(|typmod| typmod as i32);
     Ok(match cx.schema.type_with_oid(oid as Oid) {
         Some(ty) => names::type_name(cx, ty, typmod).into(),
-        None => Value::text(if oid == 0 { "-" } else { "???" }),
+        None if oid == 0 => Value::text("-"),
+        None => super::absent_types::name_of(oid as Oid).unwrap_or_else(|| "???".to_owned()).into(),
     })
 }
 

@@ -158,19 +158,21 @@ pub(super) fn writable_events(relation: Relation, with_triggers: bool) -> i32 {
 
 /// Whether statements can change the relation without a trigger.
 fn is_writable(relation: Relation) -> bool {
-    match relation {
-        Relation::View(view) => parse_query(&view.query.sql).is_ok_and(|query| {
-            crate::bind::simple_parts(&query)
-                .is_some_and(|(_, select)| !select.items.iter().any(|it| aggregates(&it.expr)))
-        }),
-        other => matches!(other, Relation::Table(_)),
-    }
+    writable_columns(relation).is_some()
+}
+
+/// If it is writable, whether each column of a view is one of its table. It is empty for a table.
+fn writable_columns(relation: Relation) -> Option<Vec<bool>> {
+    let Relation::View(view) = relation else { return matches!(relation, Relation::Table(_)).then(Vec::new) };
+    let query = parse_query(&view.query.sql).ok()?;
+    let items = crate::bind::simple_parts(&query)?.1.items.iter();
+    items.map(|it| (!aggregates(&it.expr)).then_some(matches!(it.expr.kind, ExprKind::Column(_)))).collect()
 }
 
 pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
     let (Relation::Table(_) | Relation::View(_)) = relation else { return Ok(()) };
-    let (cx, is_updatable) = (rows.cx, is_writable(relation));
-    for column in relations::columns(relation)?.iter() {
+    let (cx, writable) = (rows.cx, writable_columns(relation));
+    for (at, column) in relations::columns(relation)?.iter().enumerate() {
         let tree = definition::default_tree(cx, column)?;
         let text = tree.map(|tree| definition::print_tree(cx, &tree, relation.oid(), false)).transpose()?;
         let (default, generation) = if column.is_generated() { (None, text) } else { (text, None) };
@@ -204,7 +206,7 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
             identity_maximum: option(|it| it.max), identity_minimum: option(|it| it.min),
             identity_cycle: yes_or_no(sequence.is_some_and(|sequence| sequence.cycle)),
             is_generated: if column.is_generated() { "ALWAYS" } else { "NEVER" }, generation_expression: generation,
-            is_updatable: yes_or_no(is_updatable),
+            is_updatable: yes_or_no(writable.as_ref().is_some_and(|it| it.get(at) != Some(&false))),
         }
     }
     Ok(())

@@ -16,7 +16,7 @@ pub(super) fn namespaces(schema: &Schema) -> impl Iterator<Item = (Oid, &str, &s
     NAMESPACES.into_iter().map(|(oid, name)| (oid, name, SYSTEM_OWNER)).chain(of_users)
 }
 
-pub(super) fn namespace_name(schema: &Schema, oid: Oid) -> Option<&str> {
+pub(crate) fn namespace_name(schema: &Schema, oid: Oid) -> Option<&str> {
     let built_in = NAMESPACES.iter().find(|namespace| namespace.0 == oid).map(|namespace| namespace.1);
     built_in.or_else(|| Some(&schema.namespace(oid)?.name))
 }
@@ -128,7 +128,10 @@ pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
     };
     match ty {
         Type::REGCLASS => relation_named(cx, &parse_name(text)?).map(Relation::oid),
-        Type::REGTYPE => type_named(cx, text).map(Type::oid),
+        Type::REGTYPE => type_named(cx, text).map(Type::oid).or_else(|error| {
+            let absent = parse_type(text).ok().filter(|it| !it.array).and_then(|it| super::absent_type(&it.name.name));
+            absent.filter(|it| it.domain_base().is_none()).map(|it| it.oid).ok_or(error)
+        }),
         Type::REGNAMESPACE => namespace_oid(&cx.schema, &unqualified()?),
         Type::REGROLE => role_oid(cx, &unqualified()?),
         Type::REGCOLLATION => {
@@ -182,7 +185,9 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
     let quoted = |name: &str| quote_ident(name).into_owned();
     Ok(match ty {
         Type::REGCLASS => relation(&cx.schema, oid).map(|relation| relation_name(cx, relation)),
-        Type::REGTYPE => cx.schema.type_with_oid(oid).map(|ty| type_name(cx, ty, None)),
+        Type::REGTYPE => {
+            cx.schema.type_with_oid(oid).map(|ty| type_name(cx, ty, None)).or_else(|| super::absent_types::name_of(oid))
+        }
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
         Type::REGCOLLATION => {

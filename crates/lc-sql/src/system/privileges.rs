@@ -64,6 +64,26 @@ pub(super) fn of_function(cx: &mut Context, args: &[Value]) -> Result<Value> {
     })
 }
 
+/// Everybody may use every type.
+pub(super) fn of_type(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let oid = match &args[args.len() - 2] {
+        Value::Int(oid) => *oid as Oid,
+        name => names::reg_input(cx, lc_sql_types::Type::REGTYPE, name.as_str()?)?,
+    };
+    let exists = names::reg_output(cx, lc_sql_types::Type::REGTYPE, oid)?.is_some();
+    test(cx, args, &[USAGE], |_| exists.then_some(Privileges::USAGE))
+}
+
+pub(super) fn of_language(cx: &mut Context, args: &[Value]) -> Result<Value> {
+    let wanted = &args[args.len() - 2];
+    let found =
+        super::built_in::LANGUAGES.iter().find(|(oid, name)| [Value::from(*oid), Value::text(*name)].contains(wanted));
+    if let (None, Value::Text(name)) = (found, wanted) {
+        bail!(UNDEFINED_OBJECT, "language \"{name}\" does not exist");
+    }
+    test(cx, args, &[USAGE], |_| found.map(|_| Privileges::USAGE))
+}
+
 pub(super) fn of_sequence(cx: &mut Context, args: &[Value]) -> Result<Value> {
     of_relation(cx, args, &[USAGE, ("SELECT", Privileges::SELECT), ("UPDATE", Privileges::UPDATE)])
 }

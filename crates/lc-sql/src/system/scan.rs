@@ -130,7 +130,11 @@ impl SystemTable {
             }),
             Source::Objects(make, _) => objects().try_for_each(|object| make(&mut rows, object)),
             Source::Types(make, _) => select(&oids, |oid| schema.type_with_oid(oid), types::all(schema))
-                .try_for_each(|ty| make(&mut rows, ty)),
+                .try_for_each(|ty| make(&mut rows, ty))
+                .and_then(|()| {
+                    let is_found = oids.is_some() && !rows.list.is_empty();
+                    if self.name == "pg_type" && !is_found { super::absent_types::describe(&mut rows) } else { Ok(()) }
+                }),
             Source::Other(make) => make(&mut rows),
             Source::Empty => Ok(()),
         }?;

@@ -1,9 +1,10 @@
-//! Large loads. They move their table to new storage, whose size the commit does not limit.
+//! Large loads. Below level 15 they move their table to new storage, whose size the commit does not limit.
 
 use std::sync::Arc;
 
 use lc_sql_txn::{
-    Direction, KEY_BYTES_MAX, KeyRange, LockMode, LockName, LockWait, Partition, Partitions, Scan, Snapshot, StorageId,
+    Direction, Format, KEY_BYTES_MAX, KeyRange, LockMode, LockName, LockWait, Partition, Partitions, Scan, Snapshot,
+    StorageId,
 };
 use lc_sql_types::Result;
 
@@ -73,14 +74,17 @@ impl Writer {
         Ok(())
     }
 
-    /// Moves the table early if it holds only the `inserted` rows, and nobody else writes to it.
+    /// Below level 15, moves the table early if it holds only the `inserted` rows, and nobody else writes to it.
     fn start_bulk(&mut self, cx: &mut Context, inserted: usize) -> Result<Bulk> {
         if !self.can_move(cx)? {
             return Ok(Bulk::No);
         }
         if !self.storages().all(|storage| cx.txn.is_new(storage)) {
             let partitions = self.lock_partitions(cx)?;
-            if local(cx, partitions)? != partitions || self.has_more_rows(cx, inserted)? {
+            if cx.txn.format()? >= Format::Level15
+                || local(cx, partitions)? != partitions
+                || self.has_more_rows(cx, inserted)?
+            {
                 return Ok(Bulk::AtLimit);
             }
             for partition in partitions.iter() {

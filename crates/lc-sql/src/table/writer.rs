@@ -143,7 +143,8 @@ impl Writer {
             cx.txn.remove(row_storage(&self.table, id), &id.to_be_bytes())?;
             id = to.row(cx.txn.next_row_id()?);
         }
-        cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), encode(&self.table, new, &mut self.encoded))?;
+        let encoded = super::row_version::encode_updated(cx, &self.table, new, &mut self.encoded)?;
+        cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), encoded)?;
         for at in 0..self.table.indexes.len() {
             let (index, rules) = (&self.table.indexes[at], &self.rules.indexes[at]);
             if index.is_invalid && !index.unique {

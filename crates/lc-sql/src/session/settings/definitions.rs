@@ -1,5 +1,6 @@
 //! The known settings, and the values that each accepts.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use Kind::{Bool, Charset, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Real, Text, TimeZone};
@@ -9,6 +10,8 @@ pub(super) struct Definition {
     pub name: &'static str,
     pub kind: Kind,
     pub default: &'static str,
+    /// The unit of a number whose kind has none.
+    pub unit: Option<&'static str>,
     pub description: &'static str,
 }
 
@@ -40,8 +43,8 @@ const MEMORY_UNITS: [(&str, u64); 3] = [("GB", 1 << 20), ("MB", 1 << 10), ("kB",
 
 macro_rules! definitions {
     ($($name:literal $kind:expr, $default:literal, $description:expr;)+) => {
-        pub(super) const DEFINITIONS: &[Definition] =
-            &[$(Definition { name: $name, kind: $kind, default: $default, description: $description }),+];
+        const DEFINITIONS: &[Definition] =
+            &[$(Definition { name: $name, kind: $kind, default: $default, unit: None, description: $description }),+];
     };
 }
 
@@ -153,9 +156,36 @@ definitions! {
     "xmloption" Choice(&["content", "document"]), "content", NO_EFFECT;
 }
 
+static UNUSED: LazyLock<Vec<Definition>> = LazyLock::new(|| {
+    let (mut kind, mut all) = (Fixed, Vec::new());
+    for word in include_str!("unused.txt").lines().skip(1).flat_map(str::split_whitespace) {
+        match word.split_once('=') {
+            Some((name, value)) => {
+                let (default, unit) = value.split_once(':').map_or((value, None), |(it, unit)| (it, Some(unit)));
+                all.push(Definition { name, kind, default, unit, description: NO_EFFECT });
+            }
+            None => {
+                kind = match word {
+                    "only" => Only(&[]),
+                    "bool" => Bool,
+                    "integer" => Integer(-1, i32::MAX),
+                    "real" => Real,
+                    "text" => Text,
+                    _ => Fixed,
+                }
+            }
+        }
+    }
+    all
+});
+
 impl Definition {
+    pub fn all() -> impl Iterator<Item = &'static Definition> {
+        DEFINITIONS.iter().chain(&*UNUSED)
+    }
+
     pub fn find(name: &str) -> Option<&'static Definition> {
-        DEFINITIONS.iter().find(|it| it.name.eq_ignore_ascii_case(name))
+        Definition::all().find(|it| it.name.eq_ignore_ascii_case(name))
     }
 
     /// Checks a value, and returns it as `SHOW` prints it.
@@ -199,7 +229,7 @@ impl Definition {
             Real => ("real", None, value.to_owned()),
             Choice(_) => ("enum", None, value.to_owned()),
             _ if matches!(self.default, "on" | "off") => ("bool", None, value.to_owned()),
-            _ if self.default.parse::<i32>().is_ok() => ("integer", None, value.to_owned()),
+            _ if self.default.parse::<i32>().is_ok() => ("integer", self.unit, value.to_owned()),
             _ => ("string", None, value.to_owned()),
         }
     }

@@ -105,13 +105,15 @@ def test_a_listener_survives_a_failover(start_cluster):
 
 
 def test_an_erasure_removes_the_stored_notifications(database):
-    busy, client = listen(database), database.connect()
+    busy, unrelated, client = listen(database), listen(database, "mail"), database.connect()
     busy.execute("BEGIN")
+    unrelated.execute("BEGIN")
     client.execute("CREATE TABLE t AS SELECT 'Ada' AS name; NOTIFY jobs, 'Ada'")
     prompt = listen(database)
     client.execute("ERASE FROM t")
-    client.execute("NOTIFY jobs, 'end'")
-    assert received(prompt) == []
+    client.execute("NOTIFY jobs, 'end'; NOTIFY mail, 'end'")
+    unrelated.execute("COMMIT")
+    assert received(prompt) == received(unrelated) == []
     with pytest.raises(psycopg.OperationalError):
         busy.execute("COMMIT")
         received(busy)

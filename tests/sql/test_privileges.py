@@ -21,7 +21,7 @@ CREATE TABLE numbered (id serial); CREATE VIEW v AS SELECT id FROM t; CREATE SCH
 GRANTS = [
     *(f"{it} ON t" for it in ("SELECT", "INSERT", "UPDATE", "DELETE", "TRUNCATE", "SELECT, INSERT", "SELECT, UPDATE")),
     *(f"{it} ON SEQUENCE numbered_id_seq" for it in ("USAGE", "SELECT", "UPDATE")),
-    "INSERT, UPDATE ON t", "SELECT ON v", "INSERT ON child, numbered", "ALL ON numbered, numbered_id_seq",
+    "INSERT, UPDATE ON t", "SELECT (n) ON t", "SELECT ON v", "INSERT ON child, numbered", "ALL ON numbered, numbered_id_seq",
     "ALL ON ALL TABLES IN SCHEMA public, s", "ALL ON ALL SEQUENCES IN SCHEMA public", "USAGE ON SCHEMA s",
 ]
 STATEMENTS = """
@@ -39,7 +39,8 @@ CREATE VIEW w AS TABLE t; COMMENT ON TABLE t IS ''
 """
 CATALOG = """
 SELECT relname, array(SELECT p FROM unnest('{select,insert,update,delete,truncate}'::text[]) p WHERE has_table_privilege(oid, p)),
-    array_to_string(relacl[2:], ',') LIKE current_user || '=%' IS TRUE, has_schema_privilege('s', 'usage')
+    array_to_string(relacl[2:], ',') LIKE current_user || '=%' IS TRUE, has_schema_privilege('s', 'usage'),
+    array(SELECT column_name::text FROM information_schema.columns WHERE (table_schema, table_name) = ('public', relname) ORDER BY 1)
 FROM pg_class WHERE relname IN ('t', 'v', 'numbered_id_seq') ORDER BY 1
 """
 

@@ -209,6 +209,16 @@ def test_hidden_and_generated_region_columns(clients):
     assert failure(us, f"INSERT INTO t VALUES (2, 2, '{US}')") == "42601"
 
 
+def test_a_move_is_an_update_with_a_new_version(clients):
+    us, eu, _ = clients
+    us.execute(f"{COUNTERS}; INSERT INTO t VALUES (1, 2)")
+    us.execute("CREATE TRIGGER z BEFORE UPDATE ON t FOR EACH ROW EXECUTE FUNCTION suppress_redundant_updates_trigger()")
+    move = f"UPDATE t SET crdb_region = '{EU}' FROM (VALUES (1), (1)) twice (key) WHERE id = key RETURNING xmin"
+    assert us.execute(move).fetchall() == eu.execute("SELECT xmin FROM t").fetchall()
+    assert us.execute(move).fetchall() == []
+    assert failure(us, "DROP FUNCTION suppress_redundant_updates_trigger") == "0A000"
+
+
 def test_loads_and_results_may_exceed_a_batch_and_a_commit(clients):
     us, eu, ap = clients
     us.execute("CREATE TABLE t (id int PRIMARY KEY, product int REFERENCES products, x text) LOCALITY REGIONAL BY ROW")

@@ -154,6 +154,16 @@ def test_a_zone_that_cannot_commit_does_not_stop_other_tables(zoned):
     assert value(at(zoned, US).connect(), "UPDATE products SET sold = sold + 1 RETURNING sold") == 5
 
 
+def test_a_write_that_lacks_its_zones_fails_with_a_hint(zoned):
+    zoned.fault("kill", f"{EU}/2")
+    with pytest.raises(psycopg.OperationalError, match="alarms") as caught:
+        at(zoned, f"{EU}/1").connect().execute("INSERT INTO pay VALUES (1)")
+    zoned.fault("start", EU)
+    client = at(zoned, f"{EU}/1").connect()
+    client.execute("INSERT INTO pay VALUES (1)")
+    assert value(client, "SELECT count(*) FROM pay") in {"57P03": [3], "40003": [3, 4]}[caught.value.sqlstate]
+
+
 def test_statements_wait_for_the_failover_of_their_own_partition(zoned):
     writer, *readers = (at(zoned, f"{EU}/2").connect() for _ in range(3))
     writer.execute(UNRELATED[0])

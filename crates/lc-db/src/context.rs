@@ -137,14 +137,14 @@ mod tests {
         assert_eq!(context.to_string(), "1-42,2-9,2-17");
         assert_eq!(context, Context::parse(b"2-9,2-17,1-42").unwrap());
         assert_ne!(context, Context::parse(b"2-9,2-17").unwrap());
-        assert_eq!(context.dots()[0], Dot::new(ReplicaId(1), 42));
+        assert_eq!(context.writes[0].dot, Dot::new(ReplicaId(1), 42));
         assert_eq!(Context::parse(b"65535-18446744073709551615").unwrap().to_string(), "65535-18446744073709551615");
     }
 
     #[test]
     fn nothing_is_a_dash() {
         let nothing = Context::parse(b"-").unwrap();
-        assert_eq!((nothing.dots().len(), nothing.to_string().as_str()), (0, "-"));
+        assert_eq!((nothing.writes.len(), nothing.to_string().as_str()), (0, "-"));
         assert_eq!(Context::parse_dot(b"-").unwrap(), nothing);
     }
 
@@ -177,7 +177,7 @@ mod tests {
     #[test]
     fn the_longest_context_is_as_many_values_as_a_key_may_hold() {
         let text = |count: usize| (1..=count).map(|seq| format!("1-{seq}")).collect::<Vec<_>>().join(",");
-        assert_eq!(Context::parse(text(DOTS_MAX).as_bytes()).unwrap().dots().len(), DOTS_MAX);
+        assert_eq!(Context::parse(text(DOTS_MAX).as_bytes()).unwrap().writes.len(), DOTS_MAX);
         assert_eq!(
             Context::parse(text(DOTS_MAX + 1).as_bytes()),
             Err(Error::caller("a context can include at most 8192 writes"))

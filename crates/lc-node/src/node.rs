@@ -105,8 +105,7 @@ impl Node {
 
     async fn begin(config: Config) -> Result<Arc<Node>, Error> {
         limit_scripts(&config);
-        let unusable = |source| Error::DataDirectory { directory: config.data_dir.display().to_string(), source };
-        let disk = crate::encryption::with_keys(open_disk(&config).map_err(unusable)?, config.keys.as_ref());
+        let disk = crate::encryption::with_keys(open_disk(&config)?, config.keys.as_ref());
         let (store, is_clone) = open_store(&config, &disk)?;
         // Opened first, because the tables' rules determine which writes lose while the journal is replayed.
         let control_plane = ControlPlane::start(&config, disk.clone()).await?;
@@ -436,10 +435,9 @@ fn await_cluster(member: &mut Member, control_plane: &ControlPlane, config: &Con
 }
 
 /// Opens the data directory and locks it for this process.
-fn open_disk(config: &Config) -> Result<RealDisk, lc_env::Error> {
-    let disk = RealDisk::open(&config.data_dir)?;
-    lc_env::Disk::lock(&disk)?;
-    Ok(disk)
+fn open_disk(config: &Config) -> Result<RealDisk, Error> {
+    let locked = RealDisk::open(&config.data_dir).and_then(|disk| lc_env::Disk::lock(&disk).map(|()| disk));
+    locked.map_err(|source| Error::DataDirectory { directory: config.data_dir.display().to_string(), source })
 }
 
 /// Frequently read rows are in the row cache, so a fraction of its size is enough for the block cache beneath it.

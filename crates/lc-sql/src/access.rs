@@ -105,6 +105,13 @@ pub(crate) fn require_columns(
     if is_allowed { Ok(()) } else { require(cx, oid, any) }
 }
 
+/// Whether `information_schema` shows a relation or a column: the role must have some privilege on it.
+pub(crate) fn is_visible(cx: &Context, oid: Oid, column: Option<ColumnId>) -> bool {
+    let of_columns = Privileges::SELECT | Privileges::INSERT | Privileges::UPDATE | Privileges::REFERENCES;
+    let any = if column.is_some() { of_columns } else { Privileges::OF_TABLE | Privileges::USAGE };
+    cx.schema.object(oid).is_none() || require_columns(cx, oid, any, column.into_iter()).is_ok()
+}
+
 /// Names a column in the ACL. The id of an object has 48 bits.
 pub(crate) fn column_grant_id(relation: &Header, column: ColumnId) -> u64 {
     relation.grant_id | u64::from(column) << 48

@@ -48,7 +48,7 @@ pub(crate) use names::clip;
 pub(crate) use namespace::{drop_at_commit, drop_temporary, is_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 pub(crate) use reindex::repair_index;
-pub(crate) use routine::{find as find_routine, set_public};
+pub(crate) use routine::{find_changeable as find_routine, set_public};
 pub(crate) use view::with_sources;
 
 use crate::access::{self, Use};

@@ -57,7 +57,7 @@ pub(crate) use functions::{NAME_BYTE, ROUTINES};
 pub(crate) use names::namespace_name;
 pub(crate) use names::{reg_input, reg_output};
 use scan::{Key, Source};
-pub(crate) use sql_functions::SQL_FUNCTIONS;
+pub(crate) use sql_functions::{SQL_FUNCTIONS, SUPPRESS_REDUNDANT_UPDATES};
 pub(crate) use texts::ROUTINES as TEXT_ROUTINES;
 pub(crate) use unused::ROUTINES as UNUSED_ROUTINES;
 

@@ -34,18 +34,13 @@ struct Bounds {
     end: u64,
 }
 
-#[derive(Clone, Copy)]
-enum Removal {
-    /// At most this many.
-    Expired(u64),
-    All,
-}
-
 /// A committed notification.
 pub struct Notification {
     /// Unix ms, at its commit.
     pub time_ms: u64,
     /// What was passed to [`Transaction::notify`].
+    pub topic: u16,
+    /// Empty after an erasure.
     pub message: Bytes,
 }
 
@@ -55,8 +50,8 @@ fn queue(partition: Partition) -> StorageId {
 
 impl Transaction {
     /// Adds a message at the commit, unless the transaction has an equal one. `order` must grow with each call.
-    pub fn notify(&self, partition: Partition, order: u64, message: &[u8]) -> Result<()> {
-        self.put(queue(partition), &state::key(PENDING, order), message)
+    pub fn notify(&self, partition: Partition, order: u64, topic: u16, message: &[u8]) -> Result<()> {
+        self.put(queue(partition), &state::key(PENDING, order), &[&topic.to_be_bytes(), message].concat())
     }
 
     /// The number that the next notification gets, as far as this node knows.
@@ -69,8 +64,8 @@ impl Transaction {
         let Some(value) = self.get(&Snapshot::latest(), queue(partition), &state::key(NUMBERED, number))? else {
             return Ok(None);
         };
-        let mut message = fields(value, 8)?;
-        Ok(Some(Notification { time_ms: message.get_u64(), message }))
+        let mut message = fields(value, 10)?;
+        Ok(Some(Notification { time_ms: message.get_u64(), topic: message.get_u16(), message }))
     }
 
     /// The number of the oldest notification that has not expired.
@@ -107,9 +102,12 @@ impl Transaction {
             if messages.is_empty() && self.bounds(partition).map(|it| it.first == it.end)? {
                 continue;
             }
-            let expired = Removal::Expired(messages.len() as u64 + EXTRA_REMOVALS);
+
             self.lock(LockName::key(storage, BOUNDS), LockMode::Exclusive, LockWait::Wait)?;
-            self.append(partition, &messages, if erased.contains(partition) { Removal::All } else { expired })?;
+            if erased.contains(partition) {
+                self.erase_messages(partition)?;
+            }
+            self.append(partition, &messages, messages.len() as u64 + EXTRA_REMOVALS)?;
         }
         Ok(())
     }
@@ -120,7 +118,7 @@ impl Transaction {
             self.lock_local(partition, LockName::key(queue(partition), BOUNDS), LockMode::Exclusive, LockWait::NoWait)
         };
         if self.has_expired(partition, self.bounds(partition)?)? && lock()? {
-            self.append(partition, &[], Removal::Expired(REMOVALS_MAX))?;
+            self.append(partition, &[], REMOVALS_MAX)?;
             let writes = self.buffer.borrow_mut().take_all();
             self.write_early(partition, Write::Commit(&writes.changes(Partitions::NONE)))?;
         }
@@ -132,24 +130,39 @@ impl Transaction {
         Ok(first < end && self.notification(partition, first)?.is_none_or(|it| it.time_ms < cutoff_ms))
     }
 
-    /// Needs the lock of the queue.
-    fn append(&self, partition: Partition, messages: &[&[u8]], removal: Removal) -> Result<()> {
+    /// Keeps only the topics, so that a listener can tell whether it has missed anything. Needs the lock of the queue.
+    fn erase_messages(&self, partition: Partition) -> Result<()> {
+        let Bounds { first, end } = self.bounds(partition)?;
+        for number in (first..end).rev() {
+            let Some(it) = self.notification(partition, number)?.filter(|it| !it.message.is_empty()) else { break };
+            let (key, value) = (state::key(NUMBERED, number), stored(it.time_ms, &it.topic.to_be_bytes()));
+            self.buffer.borrow_mut().write(Change { storage: queue(partition), key: &key, value: Some(&value) });
+        }
+        Ok(())
+    }
+
+    /// Also removes some expired notifications. Needs the lock of the queue.
+    fn append(&self, partition: Partition, messages: &[&[u8]], removals_max: u64) -> Result<()> {
         let storage = queue(partition);
 
         let write = |key: &[u8], value: Option<&[u8]>| self.buffer.borrow_mut().write(Change { storage, key, value });
         let (mut bounds, time_ms) = (self.bounds(partition)?, self.storage.borrow().wall_ms());
-        let limit = if let Removal::Expired(count) = removal { bounds.first + count } else { bounds.end };
-        while bounds.first < limit && (matches!(removal, Removal::All) || self.has_expired(partition, bounds)?) {
+        let limit = bounds.first + removals_max;
+        while bounds.first < limit && self.has_expired(partition, bounds)? {
             write(&state::key(NUMBERED, bounds.first), None);
             bounds.first += 1;
         }
         for message in messages {
-            write(&state::key(NUMBERED, bounds.end), Some(&[&[FORMAT][..], &time_ms.to_be_bytes(), message].concat()));
+            write(&state::key(NUMBERED, bounds.end), Some(&stored(time_ms, message)));
             bounds.end += 1;
         }
         write(BOUNDS, Some(&[&[FORMAT][..], &bounds.first.to_be_bytes(), &bounds.end.to_be_bytes()].concat()));
         Ok(())
     }
+}
+
+fn stored(time_ms: u64, topic_and_message: &[u8]) -> Vec<u8> {
+    [&[FORMAT][..], &time_ms.to_be_bytes(), topic_and_message].concat()
 }
 
 fn fields(value: Bytes, bytes_min: usize) -> Result<Bytes> {

@@ -1,6 +1,6 @@
 //! What holds for every function, operator and cast.
 
-use lc_sql_types::{Body, Call, Cast, Function, Result, SqlState, Type, Value};
+use lc_sql_types::{Body, Call, Cast, Function, Result, Sorted, SqlState, Type, Value};
 use lc_sql_types::{
     functions, functions_named, like_prefix, operators, regex_prefix, resolve_function, resolve_operator,
 };
@@ -21,7 +21,9 @@ fn run(function: &Function, call: &Call, args: &[Value]) -> Result<Value> {
     match function.body {
         Body::Scalar(body) => body(call, args),
         Body::Set(body) => body(call, args)?.take(3).try_fold(Value::Null, |_, row| Ok(row?.remove(0))),
-        Body::OrderedSet(body) => body(call, &args[..args.len() - 1], &vec![args[args.len() - 1].clone(); 2]),
+        Body::OrderedSet(body) => {
+            body(call, &args[..args.len() - 1], Sorted { count: 2, get: &|_| Ok(args[args.len() - 1].clone()) })
+        }
         Body::Aggregate(start) => {
             let mut state = start();
             state.finish(call)?;

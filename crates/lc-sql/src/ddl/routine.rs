@@ -303,7 +303,7 @@ fn support_function(cx: &mut Context, name: &Name, types: &[Type]) -> Result<(Ex
     })
 }
 
-/// Finds a user's routine by its name and, if they are written, the types of its parameters.
+/// Finds a routine of stored code by its name and, if they are written, the types of its parameters.
 pub(crate) fn find(cx: &Context, kind: ObjectKind, RoutineName { name, parameters }: &RoutineName) -> Result<Oid> {
     lookup::check_database(cx, name)?;
     let inputs = parameters.iter().flatten().filter(|it| it.mode.is_input());
@@ -341,6 +341,11 @@ pub(crate) fn find(cx: &Context, kind: ObjectKind, RoutineName { name, parameter
     }
 }
 
+pub(crate) fn find_changeable(cx: &Context, kind: ObjectKind, name: &RoutineName) -> Result<Oid> {
+    let oid = find(cx, kind, name)?;
+    cx.schema.object(oid).map(|_| oid).ok_or_else(|| Error::unsupported("changing a built-in function"))
+}
+
 fn open(
     cx: &mut Context,
     kind: ObjectKind,
@@ -348,7 +353,7 @@ fn open(
     is_allowed: fn(&Context, Oid) -> Result<()>,
 ) -> Result<Oid> {
     lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
-        let oid = find(cx, kind, name)?;
+        let oid = find_changeable(cx, kind, name)?;
         is_allowed(cx, oid).map(|()| (oid, vec![oid]))
     })
 }

@@ -253,7 +253,8 @@ impl State {
         self.check_proposed(modify, Change::Update, m)?;
         if !modify.is_of_view() {
             self.require_unchanged(modify, id, m)?;
-            m.vars.writers[self.writer].update(m.cx, id, &m.vars.slots[modify.row()], &mut self.new)?;
+            let id = m.vars.writers[self.writer].update(m.cx, id, &m.vars.slots[modify.row()], &mut self.new)?;
+            m.vars.slots[modify.row().end] = Value::Int(id as i64);
         }
         m.vars.slots[modify.row()].swap_with_slice(&mut self.new);
         modify.check(Change::Update, CheckMoment::Stored, m).map(|()| true)

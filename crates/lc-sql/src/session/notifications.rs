@@ -78,7 +78,9 @@ pub(super) fn notify(cx: &mut Context, arguments: &[Value]) -> Result<Value> {
     cx.txn.require_format(Format::Level15, "NOTIFY")?;
     let message = [&cx.session.pid.to_be_bytes()[..], channel.as_bytes(), &[0], payload.as_bytes()].concat();
     cx.session.notifications.sent += 1;
-    cx.txn.notify(partition_for_payload(cx)?, cx.session.notifications.sent, &message).map(|()| Value::text(""))
+    cx.txn
+        .notify(partition_for_payload(cx)?, cx.session.notifications.sent, topic(channel), &message)
+        .map(|()| Value::text(""))
 }
 
 /// A payload can have the values of the rows that its statement has seen, so it stays within their placement. Otherwise
@@ -144,21 +146,27 @@ impl Session {
         *next = first;
         for number in first..end.min(first + READ_MAX) {
             let stored = self.txn.notification(partition, number)?.ok_or_else(lagged)?;
-            let it = decode(&stored.message).ok_or_else(|| Error::internal("a stored notification is malformed"))?;
             let is_later = |start: &Start| {
                 start.numbers.get(&partition.0).map_or(stored.time_ms >= start.time_ms, |first| number >= *first)
             };
-            found.extend(starts.get(&*it.channel).is_some_and(is_later).then_some(it));
+            if starts.iter().any(|(channel, start)| topic(channel) == stored.topic && is_later(start)) {
+                let it = decode(&stored.message).ok_or_else(lagged)?;
+                found.extend(starts.get(&*it.channel).is_some_and(is_later).then_some(it));
+            }
             *next = number + 1;
         }
         Ok(*next - first)
     }
 }
 
+/// A hash that is too short to reveal the name. It is stored, so it must not change.
+fn topic(channel: &str) -> u16 {
+    channel.bytes().fold(0, |hash: u16, byte| hash.wrapping_mul(31).wrapping_add(byte.into()))
+}
+
 fn lagged() -> Error {
-    error!(CONNECTION_FAILURE, "terminating connection because it has missed notifications").with_detail(
-        "They are kept for 10 minutes. The session was in a transaction, or its node was cut off, for longer.",
-    )
+    error!(CONNECTION_FAILURE, "terminating connection because it has missed notifications")
+        .with_detail("They are kept for 10 minutes, or until an ERASE. The session did not read them in time.")
 }
 
 fn decode(message: &[u8]) -> Option<Notification> {

@@ -98,6 +98,11 @@ fn symbol(comparison: Comparison) -> &'static str {
     }
 }
 
+/// A condition with its result, or the `ELSE` result.
+fn branch(parts: &[String]) -> String {
+    format!("{} {} ", if parts.len() == 2 { "WHEN" } else { "ELSE" }, parts.join(" THEN "))
+}
+
 fn conjunction(terms: Vec<String>) -> Vec<String> {
     if terms.len() > 1 { vec![format!("({})", terms.join(" AND "))] } else { terms }
 }
@@ -349,12 +354,7 @@ impl<'a> Describer<'a, '_> {
                 args[1]
             ),
             Op::Member | Op::RowMember => format!("({} = ANY ({}))", args[0], args[1]),
-            Op::Case => {
-                let branch = |part: &[String]| {
-                    format!("{} {} ", if part.len() == 2 { "WHEN" } else { "ELSE" }, part.join(" THEN "))
-                };
-                format!("CASE {}END", args.chunks(2).map(branch).collect::<String>())
-            }
+            Op::Case => format!("CASE {}END", args.chunks(2).map(branch).collect::<String>()),
             Op::Let => args[1].replacen("CASE", &format!("CASE {}", args[0]), 1),
             Op::Operand => "?".to_owned(),
             Op::Coalesce => call("COALESCE"),

@@ -173,6 +173,9 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
     let (Relation::Table(_) | Relation::View(_)) = relation else { return Ok(()) };
     let (cx, writable) = (rows.cx, writable_columns(relation));
     for (at, column) in relations::columns(relation)?.iter().enumerate() {
+        if !crate::access::is_visible(cx, relation.oid(), Some(column.id)) {
+            continue;
+        }
         let tree = definition::default_tree(cx, column)?;
         let text = tree.map(|tree| definition::print_tree(cx, &tree, relation.oid(), false)).transpose()?;
         let (default, generation) = if column.is_generated() { (None, text) } else { (text, None) };

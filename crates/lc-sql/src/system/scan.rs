@@ -7,7 +7,7 @@ use std::mem;
 use lc_sql_types::{Error, Result, Type, Value};
 
 use super::{SystemTable, TABLES, cluster, names, relations, table_named, types};
-use crate::access::OWNER_ROLE;
+use crate::access::{OWNER_ROLE, is_visible};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Object, Oid, Relation, Schema, Table};
@@ -121,11 +121,13 @@ impl SystemTable {
             candidates(schema, self.source.keys()[self.keys.iter().position(|&key| key == column)?].1, value)
         });
         let objects = || select(&oids, |oid| schema.object(oid), schema.objects());
+        let is_shown = |oid| self.namespace != "information_schema" || is_visible(cx, oid, None);
         match self.source {
             Source::Relations(make, _) => select(&oids, |oid| names::relation(schema, oid), all_relations(schema))
+                .filter(|relation| is_shown(relation.oid()))
                 .try_for_each(|relation| make(&mut rows, relation)),
             Source::Tables(make, _) => objects().try_for_each(|object| match object {
-                Object::Table(table) => make(&mut rows, table),
+                Object::Table(table) if is_shown(table.oid) => make(&mut rows, table),
                 _ => Ok(()),
             }),
             Source::Objects(make, _) => objects().try_for_each(|object| make(&mut rows, object)),

@@ -10,6 +10,7 @@ use crate::schema::{Body, Function, Header, Oid, Parameter};
 
 /// Above the oids of the functions that are written in Rust.
 const FIRST_OID: Oid = 14_000;
+pub(crate) const SUPPRESS_REDUNDANT_UPDATES: Oid = FIRST_OID;
 
 pub(crate) static SQL_FUNCTIONS: LazyLock<Vec<Arc<Function>>> = LazyLock::new(|| {
     let definitions = include_str!("sql_functions.txt").split("\n\n").skip(1).filter_map(|it| it.split_once('\n'));

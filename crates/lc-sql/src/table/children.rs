@@ -147,7 +147,7 @@ impl Link {
                 }
                 before.iter().try_for_each(|before| row_lock::require_unchanged(cx, before, &self.child, id))?;
                 match changed {
-                    Some(mut changed) => writer.update(cx, id, row, &mut changed),
+                    Some(mut changed) => writer.update(cx, id, row, &mut changed).map(drop),
                     None => writer.delete(cx, id, row),
                 }
             })?;

@@ -13,7 +13,9 @@ use super::{Writer, locked_schema, rules};
 use crate::code::{self, Firing};
 use crate::context::Context;
 use crate::exec::StoredRows;
+use crate::plan::identical;
 use crate::schema::{ColumnId, Object, Oid, Table, Trigger};
+use crate::system::SUPPRESS_REDUNDANT_UPDATES;
 
 /// One kind of change that a statement makes to a table with triggers, itself or through cascades.
 pub(crate) struct StatementEvent {
@@ -40,6 +42,12 @@ fn event_of<T, U>(old: &Option<T>, new: &Option<U>) -> Event {
         (_, None) => Event::Delete,
         _ => Event::Update,
     }
+}
+
+/// A trigger's `OLD` and `NEW` lack these columns, so they are equal even if the row moves to another region.
+fn changes_hidden_column(table: &Table, old: Option<&[Value]>, new: Option<&[Value]>) -> bool {
+    let pairs = old.into_iter().flatten().zip(new.into_iter().flatten());
+    pairs.zip(&table.columns).any(|((old, new), column)| column.hidden && !identical(old, new))
 }
 
 impl Trigger {
@@ -100,6 +108,7 @@ impl Writer {
         for (at, trigger) in table.triggers.iter().enumerate() {
             if !trigger.applies(cx, (timing, event, true), &self.assigned)
                 || !self.meets_condition(cx, at, old, new.as_deref())?
+                || trigger.function == SUPPRESS_REDUNDANT_UPDATES && changes_hidden_column(table, old, new.as_deref())
             {
                 continue;
             }

@@ -131,7 +131,8 @@ impl Writer {
         }
     }
 
-    pub fn update(&mut self, cx: &mut Context, old_id: RowId, old: &[Value], new: &mut [Value]) -> Result<()> {
+    /// Returns the row's id, which changes if the row moves to another partition.
+    pub fn update(&mut self, cx: &mut Context, old_id: RowId, old: &[Value], new: &mut [Value]) -> Result<RowId> {
         let (from, to, mut id) = (Partition::of_row(old_id), self.place(cx, new)?, old_id);
         self.enter(cx, from)?;
         // The caller knows no generated values, and an upsert locks its row before it has any new values.
@@ -163,7 +164,7 @@ impl Writer {
         }
         self.queue_children(cx, (from, old), Some((to, new)))?;
         self.check_parents(cx, id, (from == to).then_some(old), new)?;
-        self.after_row(cx, to, Some(old), Some(new))
+        self.after_row(cx, to, Some(old), Some(new)).map(|()| id)
     }
 
     pub fn delete(&mut self, cx: &mut Context, id: RowId, old: &[Value]) -> Result<()> {

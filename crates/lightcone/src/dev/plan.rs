@@ -417,6 +417,9 @@ fn claim_sql(base: u16, members: &mut [Member]) -> Result<Vec<TcpListener>, Erro
     let first = members[0].http_port;
     let port_of = |member: &Member| base.checked_add(member.http_port - first);
     let claim = |member: &Member| match port_of(member) {
+        Some(port) if members.iter().any(|other| other.http_port == port) => {
+            Err(Error::Usage(format!("port {port} is wanted for both SQL and HTTP; pass another --sql-base")))
+        }
         Some(port) => take(port, &format!("SQL of {}", member.name()), "--sql-base"),
         None => {
             Err(Error::Usage(format!("the SQL port of {} is out of range; pass a smaller --sql-base", member.name())))

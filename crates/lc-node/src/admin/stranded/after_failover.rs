@@ -37,10 +37,6 @@ impl Node {
         Ok(Dropped { id: id.to_owned(), table: table.to_owned() })
     }
 
-    async fn unlist_stranded(self: &Arc<Node>, table: &str, id: &str) -> Result<(), Refusal> {
-        self.of_notes(&[b"HDEL".to_vec(), stranded_key(table), id.as_bytes().to_vec()]).await.map(drop)
-    }
-
     async fn stranded_write(self: &Arc<Node>, table: &str, id: &str) -> Result<Entry, Refusal> {
         self.check_holds(table)?;
         let words = [b"HGET".to_vec(), stranded_key(table), id.as_bytes().to_vec()];

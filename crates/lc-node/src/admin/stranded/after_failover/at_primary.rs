@@ -55,9 +55,13 @@ impl Request {
         let (response, is_done) = reply?;
         if is_done {
             // The operator's next request may arrive before the primary's removal.
-            node.unlist_stranded(&self.table, &self.id).await?;
+            self.unlist(node).await?;
         }
         Ok(response)
+    }
+
+    async fn unlist(&self, node: &Arc<Node>) -> Result<(), Refusal> {
+        node.of_notes(&[b"HDEL".to_vec(), stranded_key(&self.table), self.id.as_bytes().to_vec()]).await.map(drop)
     }
 
     /// The response, and whether the write has left the list.
@@ -68,7 +72,7 @@ impl Request {
             Action::Drop => node.stranded_write(&self.table, &self.id).await.map(|_| (Value::Null, true))?,
         };
         if is_done {
-            node.unlist_stranded(&self.table, &self.id).await?;
+            self.unlist(node).await?;
         }
         Ok((response, is_done))
     }

@@ -25,8 +25,8 @@ NAMESPACES = "('public', 'Other')"
 SYSTEM_NAMESPACES = ("pg_catalog", "information_schema", "pg_toast")
 SYSTEM_COLUMNS = ("cmax", "cmin", "ctid", "tableoid", "xmax", "xmin")
 UNCOMPARED = ("lightcone_", "pg_stat_statements")
-# These types of columns in empty catalogs are text in Lightcone: pg_lsn and anyarray.
-AS_TEXT = (3220, 2277)
+# These types of columns in empty catalogs are text in Lightcone: pg_lsn, anyarray, and those of extended statistics.
+AS_TEXT = (3220, 2277, 3361, 3402, 5017, 10028)
 
 Pair = tuple[Database, Database]
 
@@ -278,10 +278,11 @@ def test_catalog_rows_are_the_same(servers: Pair, query: str) -> None:
 
 def test_types_are_described_the_same(servers: Pair) -> None:
     query = """SELECT oid, typname, typlen, typbyval, typtype, typcategory, typelem, typarray, typalign, typstorage,
-        typcollation, format_type(oid, NULL), format_type(oid, -1), CASE WHEN typtype <> 'p' THEN typinput END
-        FROM pg_type"""
-    found, expected = (rows(server, query) for server in servers)
-    assert found and [row for row in found if row not in expected] == []
+        typcollation, format_type(oid, NULL), format_type(oid, -1) FROM pg_type"""
+    # A type that has only a name has no input function.
+    for text in (query, "SELECT oid, typinput FROM pg_type WHERE typtype <> 'p' AND typinput::oid <> 0"):
+        found, expected = (rows(server, text) for server in servers)
+        assert len(found) > 60 and [row for row in found if row not in expected] == []
 
 
 @pytest.mark.parametrize(

@@ -136,7 +136,7 @@ def nest(template: str, core: str, depth: int) -> str:
 
 WIDE = "repeat('x', 1000000) || g"
 EXCESSIVE = {
-    "one group": (f"SELECT percentile_disc(0.5) WITHIN GROUP (ORDER BY {WIDE}) FROM generate_series(1, 1000) g", "53200"),
+    "one group": ("SELECT " + ", ".join(f"array_agg({WIDE} || {it})" for it in range(100)) + " FROM generate_series(1, 10) g", "53200"),
     "one row": ("SELECT " + ", ".join(["repeat('x', 1000000 + g)"] * 1000) + " FROM abs(1) g", "53200"),
     "doubling": ("SELECT " + nest("({} BETWEEN true AND true)", "true", 40), "53200"),
     "joins": ("SELECT 1 FROM " + ", ".join(f"users u{it}" for it in range(3000)), "54001"),

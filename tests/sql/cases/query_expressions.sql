@@ -95,5 +95,6 @@ SELECT v FROM (VALUES ('1', 1), ('a', 2)) t (v, k) WHERE v::int > 0 AND k = 1;
 CREATE UNIQUE INDEX ON b (t);
 SELECT id FROM b WHERE t = repeat('x', 100000) OR t > repeat('x', 100000);
 SELECT id FROM a WHERE id IN (1, 5000000000) OR id = 2.5 OR id = ANY ('{}');
+SELECT 1.234::numeric(5, 2)::numeric, (id / 3.0)::numeric(5, 1)::numeric, 'abc'::varchar(2)::varchar FROM a ORDER BY id;
 -- refused
-SELECT xmin FROM a;
+SELECT cmin FROM a;

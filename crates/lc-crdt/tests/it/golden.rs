@@ -238,5 +238,5 @@ fn a_later_op_is_called_by_its_tag() {
     *written.last_mut().expect("the number of ops") = 1;
     written.push(200);
     let said = Entry::decode(written.into()).expect_err("a later one").to_string();
-    assert_eq!(said, "op tag 200; this release reads up to 15");
+    assert_eq!(said, "op tag 200; this release reads up to 16");
 }

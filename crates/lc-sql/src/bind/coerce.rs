@@ -71,8 +71,14 @@ pub(super) fn check_qualifiers(cx: &Context, name: &ast::Name) -> Result<()> {
 
 fn apply_typmod(expr: Expr, typmod: i32, explicit: bool) -> Expr {
     let ty = expr.ty;
-    let checked =
-        if typmod < 0 || typmod == expr.typmod { expr } else { Expr::new(Op::Typmod { explicit }, vec![expr], ty) };
+    let checked = match Cast::find(ty, ty) {
+        // The modifier of that operation is what it applies, so it must stay.
+        Some(cast) if typmod < 0 && matches!(expr.op, Op::Typmod { .. }) => {
+            Expr::new(Op::Cast { cast, explicit }, vec![expr], ty)
+        }
+        _ if typmod < 0 || typmod == expr.typmod => expr,
+        _ => Expr::new(Op::Typmod { explicit }, vec![expr], ty),
+    };
     checked.with_typmod(typmod)
 }
 

@@ -19,14 +19,32 @@ pub(crate) struct AbsentType {
     /// The base type of a domain, or the subtype of a range.
     base: Oid,
     multirange: Oid,
+    element: Oid,
+    align: &'static str,
+    storage: &'static str,
+    collation: Oid,
 }
 
 static ALL: LazyLock<Vec<AbsentType>> = LazyLock::new(|| {
     let parse = |line: &'static str| {
-        let [oid, name, array, length, kind, category, base, multirange] =
+        let [oid, name, array, length, kind, category, base, multirange, element, align, storage, collation] =
             Vec::from_iter(line.split(' ')).try_into().ok()?;
-        let [oid, array, base, multirange] = [oid, array, base, multirange].map(|it| it.parse().unwrap_or(0));
-        Some(AbsentType { oid, name, array, length: length.parse().ok()?, kind, category, base, multirange })
+        let [oid, array, base, multirange, element, collation] =
+            [oid, array, base, multirange, element, collation].map(|it| it.parse().unwrap_or(0));
+        Some(AbsentType {
+            oid,
+            name,
+            array,
+            length: length.parse().ok()?,
+            kind,
+            category,
+            base,
+            multirange,
+            element,
+            align,
+            storage,
+            collation,
+        })
     };
     include_str!("absent_types.txt").lines().filter_map(parse).collect()
 });
@@ -35,10 +53,16 @@ pub(crate) fn absent_type(name: &str) -> Option<&'static AbsentType> {
     ALL.iter().find(|it| it.name == name)
 }
 
-pub(super) fn name_of(oid: Oid) -> Option<String> {
+pub(super) fn name_of(oid: Oid, typmod: Option<i32>) -> Option<String> {
     let found = ALL.iter().find(|it| oid != 0 && [it.oid, it.array].contains(&oid))?;
-    let name = if found.name == "varbit" { "bit varying" } else { found.name };
-    Some(format!("{name}{}", if found.array == oid { "[]" } else { "" }))
+    let name = match found.name {
+        "varbit" => "bit varying",
+        // Without quotes, it would mean `bit(1)`.
+        "bit" if typmod == Some(-1) => "\"bit\"",
+        name => name,
+    };
+    let schema = if found.kind == "d" { "information_schema." } else { "" };
+    Some(format!("{schema}{name}{}", if found.array == oid { "[]" } else { "" }))
 }
 
 impl AbsentType {
@@ -52,14 +76,17 @@ pub(super) fn describe(rows: &mut Rows) -> Result<()> {
     for it in ALL.iter() {
         let (namespace, owner) = (NAMESPACES[usize::from(it.kind == "d")].0, rows.role(SYSTEM_OWNER));
         row! { rows;
-            oid: it.oid, typname: it.name, typnamespace: namespace, typowner: owner, typlen: it.length, typtype: it.kind,
-            typcategory: it.category, typisdefined: true, typdelim: ",", typarray: it.array, typalign: "i", typstorage: "p",
-            typbasetype: it.domain_base().map_or(0, Type::oid), typtypmod: -1,
+            oid: it.oid, typname: it.name, typnamespace: namespace, typowner: owner, typlen: it.length,
+            typbyval: matches!((it.length, it.align), (4, "i") | (8, "d")), typtype: it.kind,
+            typcategory: it.category, typisdefined: true, typdelim: ",", typelem: it.element, typarray: it.array,
+            typalign: it.align, typstorage: it.storage,
+            typbasetype: it.domain_base().map_or(0, Type::oid), typtypmod: -1, typcollation: it.collation,
         }
         if it.array != 0 {
             row! { rows;
                 oid: it.array, typname: format!("_{}", it.name), typnamespace: namespace, typowner: owner, typlen: -1, typtype: "b",
-                typcategory: "A", typisdefined: true, typdelim: ",", typelem: it.oid, typalign: "i", typstorage: "x", typtypmod: -1,
+                typcategory: "A", typisdefined: true, typdelim: ",", typelem: it.oid,
+                typalign: if it.align == "d" { "d" } else { "i" }, typstorage: "x", typtypmod: -1, typcollation: it.collation,
             }
         }
     }

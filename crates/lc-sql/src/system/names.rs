@@ -185,9 +185,11 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
     let quoted = |name: &str| quote_ident(name).into_owned();
     Ok(match ty {
         Type::REGCLASS => relation(&cx.schema, oid).map(|relation| relation_name(cx, relation)),
-        Type::REGTYPE => {
-            cx.schema.type_with_oid(oid).map(|ty| type_name(cx, ty, None)).or_else(|| super::absent_types::name_of(oid))
-        }
+        Type::REGTYPE => cx
+            .schema
+            .type_with_oid(oid)
+            .map(|ty| type_name(cx, ty, None))
+            .or_else(|| super::absent_types::name_of(oid, None)),
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
         Type::REGCOLLATION => {

@@ -58,11 +58,13 @@ impl SqlKey {
     #[inline]
     pub fn parse(key: &[u8]) -> Option<(&[u8], SqlKey)> {
         let start = key.strip_suffix(SUFFIX).filter(|start| start.starts_with(PREFIX.as_bytes()))?;
-        let colon = start.iter().rposition(|&byte| byte == b':').filter(|_| !start.contains(&0))?;
+        let colon = start.iter().rposition(|&byte| byte == b':').filter(|_| start.iter().all(|byte| *byte != 0))?;
         let parsed = match &start[colon + 1..] {
             b"" => SqlKey::Database,
             b"u" => SqlKey::Unpublished,
-            digits => SqlKey::Map(str::from_utf8(digits).ok()?.parse().ok()?),
+            digits => SqlKey::Map(digits.iter().try_fold(0, |number: u64, digit| {
+                number.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)?.into())
+            })?),
         };
         Some((&start[..colon], parsed))
     }

@@ -93,6 +93,8 @@ pub struct Tables {
     pub version: u64,
     default: Arc<Table>,
     declared: ByName,
+    /// The [`length_bit`] of each declared name. It spares most keys of the default table a lookup.
+    name_lengths: u64,
     /// The partitions of each table that has any, by their second segment. They are in `declared` too.
     partitions: HashMap<String, ByName, RandomState>,
     /// The built-in table of all global copies.
@@ -196,6 +198,7 @@ impl Tables {
             default,
             plain,
             restricted,
+            name_lengths: declared.keys().fold(0, |bits, name| bits | length_bit(name)),
             declared,
             partitions,
             global_copies,
@@ -496,7 +499,8 @@ impl Tables {
     /// The table of keys that begin with this text and a `:`, apart from those in its partitions.
     pub fn of_prefix(&self, prefix: &[u8]) -> &Arc<Table> {
         let tagged = || self.declared.get(tagged_name(prefix)?).filter(|table| table.policy.hash_tags);
-        self.declared.get(prefix).or_else(tagged).unwrap_or(&self.default)
+        let named = (self.name_lengths & length_bit(prefix) != 0).then(|| self.declared.get(prefix)).flatten();
+        named.or_else(tagged).unwrap_or(&self.default)
     }
 
     /// Tables whose placement names regions or is about to change, by name.
@@ -649,6 +653,10 @@ pub(crate) const MARK: &[u8] = b"\0id\0";
 const OF_NODE: &[u8] = b"\x01";
 pub(crate) const STRANDED: &[u8] = b"\0stranded\0";
 pub(crate) const LOCKS: &[u8] = b"\0locks\0";
+
+fn length_bit(name: &[u8]) -> u64 {
+    1 << (name.len() % 64)
+}
 
 /// The part of a key before its first `:`; empty if there is none.
 pub fn table_of(key: &[u8]) -> &[u8] {

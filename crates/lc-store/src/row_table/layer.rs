@@ -24,6 +24,8 @@ pub(super) struct Layer {
     order: Order,
     pub removed: Vec<(RangeId, KeyRange)>,
     tombstones: usize,
+    /// Empty, or a bit for the hash of each tombstone. A scan asks about every stored row, and the index is too large to stay cached.
+    tombstone_bits: Vec<u64>,
     bytes: usize,
 }
 
@@ -44,6 +46,12 @@ fn part_of(hash: u32) -> usize {
     (hash >> 20) as usize % INDEX_PARTS
 }
 
+const TOMBSTONE_WORDS: usize = 2048;
+
+fn tombstone_bit(hash: u32) -> (usize, u64) {
+    (hash as usize / 64 % TOMBSTONE_WORDS, 1 << (hash % 64))
+}
+
 /// The hash of a row's key. It is the same in every layer and in the cache, so a lookup hashes once.
 pub(super) fn key_hash(hasher: &FixedState, key: &[u8]) -> u64 {
     hasher.hash_one(key)
@@ -59,7 +67,7 @@ pub(super) struct Hints {
 impl Layer {
     pub(super) fn new(hasher: FixedState) -> Layer {
         let (index, slots, order) = Default::default();
-        Layer { hasher, index, slots, order, removed: Vec::new(), tombstones: 0, bytes: 0 }
+        Layer { hasher, index, slots, order, removed: Vec::new(), tombstones: 0, tombstone_bits: Vec::new(), bytes: 0 }
     }
 
     /// `None`: older layers determine the row. `Some(None)`: this layer has removed it.
@@ -71,7 +79,11 @@ impl Layer {
     }
 
     pub(super) fn has_tombstone(&self, key: &[u8]) -> bool {
-        self.tombstones > 0 && self.find(key_hash(&self.hasher, key), key).is_some_and(Packed::is_tombstone)
+        self.tombstones > 0 && {
+            let hash = key_hash(&self.hasher, key);
+            let (word, bit) = tombstone_bit(hash as u32);
+            self.tombstone_bits[word] & bit != 0 && self.find(hash, key).is_some_and(Packed::is_tombstone)
+        }
     }
 
     fn find(&self, hash: u64, key: &[u8]) -> Option<&Packed> {
@@ -121,7 +133,12 @@ impl Layer {
         let slot = slots.get_mut(number);
         slot.skips_cache = hints.skips_cache;
         self.bytes += cost(&slot.row);
-        self.tombstones += usize::from(value.is_none());
+        if value.is_none() {
+            let (word, bit) = tombstone_bit(hash);
+            self.tombstone_bits.resize(TOMBSTONE_WORDS, 0);
+            self.tombstone_bits[word] |= bit;
+            self.tombstones += 1;
+        }
         match (was_ordered, value.is_some()) {
             (false, true) => self.order.insert(key, number),
             (true, false) => self.order.remove(key, number),

@@ -51,7 +51,9 @@ pub(crate) fn positions(command: &Command, args: &[&[u8]]) -> Result<Vec<usize>,
 
 /// The position of the argument that holds the number of keys, according to the syntax.
 pub(super) fn counted_at(command: &Command) -> Option<usize> {
-    command.syntax.as_bytes().split(|byte| *byte == b' ').take(COUNTED_WITHIN).position(|word| word == b"numkeys")
+    // Most commands begin with a key, and none of these has a number of keys.
+    let syntax = Some(command.syntax).filter(|syntax| !syntax.starts_with("key"))?;
+    syntax.as_bytes().split(|byte| *byte == b' ').take(COUNTED_WITHIN).position(|word| word == b"numkeys")
 }
 
 /// The distance between the keys that follow their number.

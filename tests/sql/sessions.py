@@ -65,3 +65,10 @@ def wait_closed(connection: psycopg.Connection) -> None:
 def wait_running(observer: psycopg.Connection, statement: str) -> None:
     query = "SELECT 1 FROM pg_stat_activity WHERE state = 'active' AND query = %s"
     wait_until(lambda: observer.execute(query, [statement]).fetchall(), f"{statement} runs")
+
+
+def rows_read(plan: dict) -> int:
+    """The rows that the scans of a plan have read, before their filters."""
+    per_run = plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)
+    own = per_run * plan["Actual Loops"] if "Relation Name" in plan or "CTE Name" in plan else 0
+    return own + sum(map(rows_read, plan.get("Plans", [])))

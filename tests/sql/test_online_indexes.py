@@ -47,7 +47,8 @@ def writers(database, isolation: str):
 
 def check_entries(client) -> None:
     for column in ("n", "code"):
-        by_index = f"SELECT {column}, id FROM t WHERE {column} BETWEEN -9000000 AND 9000000"
+        # The planner cannot see that this range has all rows.
+        by_index = f"SELECT {column}, id FROM t WHERE {column} BETWEEN (SELECT -9000000) AND (SELECT 9000000)"
         assert f"t_{column}_idx" in str(client.execute(f"EXPLAIN {by_index}").fetchall())
         assert sorted(client.execute(by_index)) == sorted(client.execute(f"SELECT {column}, id FROM t"))
 

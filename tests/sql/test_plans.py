@@ -5,7 +5,7 @@ from collections.abc import Iterator
 import psycopg
 import pytest
 from restoring import running_nodes
-from sessions import serve_sql
+from sessions import rows_read, serve_sql
 
 pytestmark = pytest.mark.short
 
@@ -79,13 +79,6 @@ def shop(tmp_path_factory) -> Iterator[psycopg.Connection]:
 def analyze(connection: psycopg.Connection, query: str) -> dict:
     parameters = [7] * ("$1" in query)
     return connection.execute(f"EXPLAIN (ANALYZE, FORMAT JSON) {query}", parameters, prepare=True).fetchone()[0][0]["Plan"]
-
-
-def rows_read(plan: dict) -> int:
-    """The rows that the scans of a plan have read, before their filters."""
-    per_run = plan["Actual Rows"] + plan.get("Rows Removed by Filter", 0)
-    own = per_run * plan["Actual Loops"] if "Relation Name" in plan or "CTE Name" in plan else 0
-    return own + sum(map(rows_read, plan.get("Plans", [])))
 
 
 @pytest.mark.parametrize("query", SELECTIVE)

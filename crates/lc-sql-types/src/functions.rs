@@ -97,6 +97,11 @@ pub trait Accumulator: Send {
     /// Adds a row's arguments.
     fn add(&mut self, call: &Call, args: &[Value]) -> Result<()>;
 
+    /// Takes back the oldest row, for a window frame whose start moves. After false, the accumulator is of no more use.
+    fn remove(&mut self, _call: &Call, _args: &[Value]) -> Result<bool> {
+        Ok(false)
+    }
+
     /// The result so far. A window can add more rows afterwards.
     fn finish(&self, call: &Call) -> Result<Value>;
 

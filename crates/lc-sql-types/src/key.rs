@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 
 use crate::value::{folded, sortable_float, unpadded};
-use crate::{Json, Numeric, Value};
+use crate::{Json, Numeric, Type, Value};
 
 const NULL_FIRST: u8 = 0x00;
 const NULL_LAST: u8 = 0xfe;
@@ -44,6 +44,44 @@ pub fn encode_key(value: &Value, order: KeyOrder, out: &mut Vec<u8>) {
     if order.descending {
         invert(&mut out[start..]);
     }
+}
+
+/// Whether a key holds all of a value. That of a number lacks its scale, for example.
+pub fn can_decode_key(ty: Type) -> bool {
+    ty.is_integer()
+        || matches!(
+            ty,
+            Type::BOOL | Type::DATE | Type::TIMESTAMP | Type::TIMESTAMPTZ | Type::UUID | Type::TEXT | Type::VARCHAR
+        )
+}
+
+/// Reads what [`encode_key`] wrote for a type that [`can_decode_key`] accepts, and advances `bytes`. None if it is corrupt.
+pub fn decode_key(bytes: &mut &[u8], ty: Type, descending: bool) -> Option<Value> {
+    let (first, mask) = (*bytes.split_off_first()?, if descending { 0xff } else { 0 });
+    if first == NULL_FIRST || first == NULL_LAST {
+        return Some(Value::Null);
+    } else if ty == Type::UUID {
+        return Some(Value::Uuid(<[u8; 16]>::try_from(bytes.split_off(..16)?).ok()?.map(|byte| byte ^ mask)));
+    } else if ty.is_string() {
+        let escaped = bytes.split_off(..=bytes.iter().position(|byte| byte ^ mask == END)?)?;
+        let (mut escaped, mut text) = (escaped.iter().map(|byte| byte ^ mask), Vec::with_capacity(escaped.len()));
+        while let Some(byte) = escaped.next().filter(|byte| *byte != END) {
+            text.push(if byte == 1 { escaped.next()?.checked_sub(1)? } else { byte });
+        }
+        return Some(Value::Text(str::from_utf8(&text).ok()?.into()));
+    }
+    let (sign, length) = match first ^ mask {
+        head @ 0x80.. => (0, head - 0x80),
+        head => (-1, 0x7f - head),
+    };
+    let integer =
+        bytes.split_off(..usize::from(length))?.iter().fold(sign, |high: i64, byte| high << 8 | i64::from(byte ^ mask));
+    Some(match ty {
+        Type::BOOL => Value::Bool(integer != 0),
+        Type::DATE => Value::Date(integer.try_into().ok()?),
+        Type::TIMESTAMP | Type::TIMESTAMPTZ => Value::Timestamp(integer),
+        _ => Value::Int(integer),
+    })
 }
 
 fn invert(bytes: &mut [u8]) {

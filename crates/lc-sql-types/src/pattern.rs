@@ -38,7 +38,13 @@ pub(crate) fn like(text: &[u8], pattern: &[u8], utf8: bool, env: &dyn Environmen
                 if start.len() - text.len() > 64 {
                     env.check_interrupt()?;
                 }
-                *retry.insert((&start[width(start[0])..], after))
+                // No match begins before the next occurrence of a literal character.
+                let later = &start[width(start[0])..];
+                let skipped = match after {
+                    [b'_' | b'%' | b'\\', ..] | [] => 0,
+                    [wanted, ..] => later.iter().position(|byte| byte == wanted).unwrap_or(later.len()),
+                };
+                *retry.insert((&later[skipped..], after))
             }
         };
     }

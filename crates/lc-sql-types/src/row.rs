@@ -74,9 +74,14 @@ pub fn encode_row<'a>(columns: impl IntoIterator<Item = (u32, &'a Value)>, out: 
 
 /// Decodes the `wanted` columns, given as ascending ids with their places in `out`.
 ///
-/// The place of a column that the row lacks keeps its value, which lets `ADD COLUMN` leave the rows alone.
-pub fn decode_row(bytes: &[u8], wanted: &[(u32, usize)], out: &mut [Value]) -> Result<()> {
-    Reader(bytes).row(wanted, out).ok_or_else(corrupt)
+/// A column that the row lacks gets the `missing` value of its place, which lets `ADD COLUMN` leave the rows alone.
+pub fn decode_row(
+    bytes: &[u8],
+    wanted: &[(u32, usize)],
+    out: &mut [Value],
+    missing: &dyn Fn(usize) -> Value,
+) -> Result<()> {
+    Reader(bytes).row(wanted, out, missing).ok_or_else(corrupt)
 }
 
 /// Reads what [`encode_value`] wrote, and advances `bytes`.
@@ -207,8 +212,18 @@ impl<'a> Reader<'a> {
         self.0.split_off_first().copied()
     }
 
-    #[inline]
+    #[inline(always)]
     fn unsigned(&mut self) -> Option<u64> {
+        match self.0 {
+            [short @ ..0x80, rest @ ..] => {
+                self.0 = rest;
+                Some((*short).into())
+            }
+            _ => self.long_unsigned(),
+        }
+    }
+
+    fn long_unsigned(&mut self) -> Option<u64> {
         let (mut number, mut shift) = (0, 0);
         loop {
             let byte = self.byte()?;
@@ -241,18 +256,38 @@ impl<'a> Reader<'a> {
         std::str::from_utf8(self.bytes()?).ok()
     }
 
-    fn row(&mut self, mut wanted: &[(u32, usize)], out: &mut [Value]) -> Option<()> {
+    fn row(&mut self, mut wanted: &[(u32, usize)], out: &mut [Value], missing: &dyn Fn(usize) -> Value) -> Option<()> {
         self.byte().filter(|version| *version == VERSION)?;
         while !wanted.is_empty() && !self.0.is_empty() {
             let id = u32::try_from(self.unsigned()?).ok()?;
-            while wanted.first().is_some_and(|(absent, _)| *absent < id) {
-                wanted = &wanted[1..];
+            while let [(absent, place), rest @ ..] = wanted
+                && *absent < id
+            {
+                (*out.get_mut(*place)?, wanted) = (missing(*place), rest);
             }
             match wanted {
-                [(next, place), rest @ ..] if *next == id => (*out.get_mut(*place)?, wanted) = (self.value(0)?, rest),
+                [(next, place), rest @ ..] if *next == id => {
+                    wanted = self.value_into(out.get_mut(*place)?).map(|()| rest)?
+                }
                 _ => self.skip()?,
             }
         }
+        wanted.iter().try_for_each(|(_, place)| out.get_mut(*place).map(|value| *value = missing(*place)))
+    }
+
+    /// Successive rows often repeat a text. It then needs neither a check nor an allocation.
+    #[inline]
+    fn value_into(&mut self, place: &mut Value) -> Option<()> {
+        if let (Some(&TEXT), Value::Text(previous)) | (Some(&PADDED), Value::Padded(previous)) =
+            (self.0.first(), &*place)
+        {
+            let mut ahead = Reader(&self.0[1..]);
+            if ahead.bytes()? == previous.as_bytes() {
+                self.0 = ahead.0;
+                return Some(());
+            }
+        }
+        *place = self.value(0)?;
         Some(())
     }
 

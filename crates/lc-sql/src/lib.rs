@@ -27,6 +27,7 @@ mod schema;
 mod sequence;
 mod session;
 mod statement;
+mod statistics;
 mod system;
 mod table;
 

@@ -1,4 +1,4 @@
-//! The planner: turns the binder's tree into one that is cheap to run, whatever the values of the parameters.
+//! The planner: turns the binder's tree into one that is cheap to run.
 //!
 //! `Planner::subplan` lists the passes.
 
@@ -9,27 +9,37 @@ mod estimate;
 mod expr;
 mod finish;
 mod join;
+mod join_graph;
 mod logic;
 mod merge;
 pub(crate) mod node;
+mod order;
+mod parameters;
 pub(crate) mod regions;
+mod search;
+mod selectivity;
 mod tree;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
+use std::sync::Weak;
 
 use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Error, Result};
 
 pub(crate) use access::IndexShape;
 pub(crate) use derivation::Derivation;
-use estimate::{Goal, Spread};
+use estimate::Goal;
 pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots, identical};
 pub(crate) use logic::simplify;
 use node::{Node, Step, Subplan, Usage};
+use parameters::Dependence;
+pub(crate) use parameters::{Hints, Signature};
 use regions::{TableUse, Write};
+use selectivity::Estimator;
 
 use crate::context::Context;
+use crate::statistics::Statistics;
 use crate::table::rules;
 
 /// The nodes and expressions that the planner may copy to try alternatives. Then it takes the first plan it finds.
@@ -50,19 +60,33 @@ pub(crate) struct Program {
     pub uses: Vec<TableUse>,
     /// The row counts that the plan's choices rest on.
     sizes: BTreeMap<StorageId, (Partitions, f64)>,
+    /// They are gone once their table has been sampled again.
+    statistics: Vec<Weak<Statistics>>,
+    dependences: Vec<Dependence>,
 }
 
 struct Planner<'a, 'c> {
     cx: &'a mut Context<'c>,
     program: Program,
-    spreads: BTreeMap<Slot, Spread>,
+    estimator: Estimator,
+    /// The first slots of the scans whose statistics it has.
+    sampled: Slots,
+    hints: &'a Hints,
+    /// The estimates will be shown, so they must not tell of rows that have been erased.
+    is_explained: bool,
     effort: usize,
     /// The subplans that the trees planned so far refer to.
     wanted: Vec<usize>,
 }
 
 impl Program {
-    pub fn plan(cx: &mut Context, main: Subplan, subplans: Vec<Subplan>, slots: usize) -> Result<Program> {
+    pub fn plan(
+        cx: &mut Context,
+        main: Subplan,
+        (subplans, slots): (Vec<Subplan>, usize),
+        hints: &Hints,
+        is_explained: bool,
+    ) -> Result<Program> {
         let wanted = (0..subplans.len()).filter(|id| subplans[*id].usage == Usage::Write).collect();
         let program = Program {
             main: Subplan::default(),
@@ -73,8 +97,19 @@ impl Program {
             storages: BTreeSet::new(),
             uses: vec![],
             sizes: BTreeMap::new(),
+            statistics: vec![],
+            dependences: vec![],
         };
-        let mut planner = Planner { cx, program, spreads: BTreeMap::new(), effort: 0, wanted };
+        let mut planner = Planner {
+            cx,
+            program,
+            estimator: Estimator::default(),
+            sampled: Slots::new(),
+            hints,
+            is_explained,
+            effort: 0,
+            wanted,
+        };
         planner.program.main = planner.subplan(main)?;
         let mut planned = BTreeSet::new();
         while let Some(id) = planner.wanted.pop() {
@@ -94,6 +129,7 @@ impl Planner<'_, '_> {
         self.merge(&mut subplan.node);
         finish::prune(&mut subplan);
         subplan.each_expr(&mut |expr| {
+            self.settle_switches(expr);
             if let Err(error) = simplify(self.cx, expr) {
                 self.program.failure.get_or_insert(error);
             }

@@ -6,6 +6,7 @@ mod describe;
 mod execution;
 mod explain;
 mod route;
+mod variants;
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
@@ -16,13 +17,14 @@ use lc_sql_types::{Error, Result, Type, Volatility};
 pub(crate) use execution::Execution;
 use explain::Explain;
 pub(crate) use route::{Route, freshness_of};
+use variants::Variants;
 
 use crate::access::Privileges;
 use crate::bind::{Binder, Dependencies, Names, Output};
 use crate::context::Context;
 use crate::ddl::with_sources;
 use crate::plan::node::{Step, Subplan, Usage};
-use crate::plan::{Derivation, Expr, Op, Program};
+use crate::plan::{Derivation, Expr, Hints, Op, Program};
 use crate::policy::Choice;
 use crate::schema::{ColumnId, Oid, Schema};
 use crate::table::{Attempt, must_invalidate, rules};
@@ -107,6 +109,8 @@ pub(crate) struct Plan {
     locked_tables: BTreeSet<Oid>,
     /// The statement, if an execution can take another snapshot and find another schema there.
     source: Option<Statement>,
+    /// Set if other plans may suit some values of the parameters better.
+    variants: Option<Box<Variants>>,
 }
 
 impl From<&Output> for ResultColumn {
@@ -146,6 +150,18 @@ impl Plan {
         more_parameters: bool,
         names: Option<Arc<Names>>,
     ) -> Result<Arc<Plan>> {
+        let mut plan = Plan::new(cx, statement, (declared, more_parameters), names, &Hints::default())?;
+        plan.variants = plan.program.depends_on_values().then(|| Box::new(Variants::new(statement)));
+        Ok(Arc::new(plan))
+    }
+
+    fn new(
+        cx: &mut Context,
+        statement: &Statement,
+        (declared, more_parameters): (&[Type], bool),
+        names: Option<Arc<Names>>,
+        hints: &Hints,
+    ) -> Result<Plan> {
         let (explain, subject) = match statement {
             Statement::Explain { options, statement } => (Some(Explain::new(options)?), &**statement),
             _ => (None, statement),
@@ -173,7 +189,7 @@ impl Plan {
         }
         let needs_main = effects.calls_main || runs && invalidates_index(cx, &effects.writes)?;
         let takes_snapshot = !locked_tables.is_empty() || as_of.is_some() || cx.schema.regions().is_some();
-        Ok(Arc::new(Plan {
+        Ok(Plan {
             command,
             parameters,
             columns: (command == Command::Select || !columns.is_empty()).then_some(columns),
@@ -193,12 +209,13 @@ impl Plan {
             variables: effects.variables,
             outputs: effects.outputs,
             names,
-            program: Program::plan(cx, main, subplans, slots)?,
+            program: Program::plan(cx, main, (subplans, slots), hints, explain.is_some())?,
             explain,
             schema: Arc::downgrade(&cx.schema),
             source: takes_snapshot.then(|| statement.clone()),
             locked_tables,
-        }))
+            variants: None,
+        })
     }
 
     /// The plan of a query without parameters.
@@ -206,7 +223,7 @@ impl Plan {
         Plan::prepare(cx, &Statement::Query(Box::new(query.clone())), &[], false)
     }
 
-    /// False if the schema has changed, or the size of a table has changed so much that another plan may be better.
+    /// False if the schema has changed, or a table has changed so much that another plan may be better.
     pub fn is_current(&self, cx: &mut Context) -> Result<bool> {
         cx.session.attempt = Attempt::default();
         Ok(self.is_for(&cx.schema) && self.has_current_policies(cx) && self.program.fits(cx)?)

@@ -183,6 +183,7 @@ fn source(table: &str) -> Source {
         "pg_statio_user_tables" | "pg_statio_all_tables" => Tables(statistics::table_io, OF_TABLE),
         "pg_stat_user_indexes" | "pg_stat_all_indexes" => Tables(statistics::indexes, OF_TABLE),
         "pg_statio_user_indexes" | "pg_statio_all_indexes" => Tables(statistics::indexes, OF_TABLE),
+        "pg_stats" => Tables(statistics::columns, &[("tablename", Name)]),
         "pg_stat_database" => Other(statistics::databases),
         "pg_trigger" => Source::Objects(members::triggers, &[("tgrelid", Oid)]),
         "pg_policy" => Tables(members::policies, &[("polrelid", Oid)]),

@@ -61,6 +61,29 @@ def notify_from_a_trigger(run: Run) -> None:
     run.until(f"{listener} hears the trigger that {sender} fires", check)
 
 
+SKEWED = """
+CREATE TABLE tickets (id int PRIMARY KEY, state text); CREATE INDEX ON tickets (state);
+INSERT INTO tickets SELECT g, CASE WHEN g % 300 = 0 THEN 'open' ELSE 'done' END FROM generate_series(1, 900) g
+"""
+
+
+@step(when=bank.serving_nodes, weight=2)
+def plan_with_statistics(run: Run) -> None:
+    """Any node chooses the index that suits a value, whether it has restarted, joined or restored since the table was filled."""
+    node = run.sql_random.choice(bank.serving_nodes(run))
+
+    def check() -> None:
+        with bank.session(node) as session:
+            if session.execute("SELECT to_regclass('tickets')").fetchone() == (None,):
+                session.execute(SKEWED)
+            for state, page, index in (("open", [(300,), (600,)], "tickets_state_idx"), ("done", [(1,), (2,)], "tickets_pkey")):
+                query = "SELECT id FROM tickets WHERE state = %s ORDER BY id LIMIT 2"
+                assert session.execute(query, [state]).fetchall() == page
+                assert index in str(session.execute(f"EXPLAIN {query}", [state]).fetchall())
+
+    run.until(f"{node} plans with statistics", check)
+
+
 @step(when=lambda run: run.model.bank, weight=2)
 def drop_and_restore_table(run: Run) -> None:
     """A row is erased between the restored time and the drop. The restricted table is copied too."""

@@ -4,7 +4,7 @@ use lc_sql_types::Result;
 
 use super::{Snapshot, Transaction};
 use crate::range::ChangePage;
-use crate::{Direction, KeyRange, Page, StorageId};
+use crate::{At, Direction, KeyRange, Page, StorageId};
 
 /// A position in a range of one map. It holds no lock, and the transaction may write meanwhile.
 #[derive(Debug)]
@@ -18,13 +18,28 @@ pub struct Scan {
     next_row: usize,
     /// The buffer for the next merge.
     spare: Page,
+    is_sample: bool,
 }
 
 impl Scan {
     /// Reads nothing yet.
     pub fn new(snapshot: &Snapshot, storage: StorageId, range: KeyRange, direction: Direction) -> Scan {
         let (page, spare) = Default::default();
-        Scan { snapshot: snapshot.clone(), storage, direction, remaining: range, page, next_row: 0, spare }
+        Scan {
+            snapshot: snapshot.clone(),
+            storage,
+            direction,
+            remaining: range,
+            page,
+            next_row: 0,
+            spare,
+            is_sample: false,
+        }
+    }
+
+    /// Reads what this node and the transaction have, for estimates. It waits for no commit, and no commit depends on it.
+    pub fn of_sample(storage: StorageId, range: KeyRange) -> Scan {
+        Scan { is_sample: true, ..Scan::new(&Snapshot::latest(), storage, range, Direction::Forward) }
     }
 
     /// Continues with another range of the same map.
@@ -56,6 +71,9 @@ impl Scan {
         }
         let (snapshot, buffer) = (&self.snapshot, transaction.buffer.borrow());
         let scan_stored = |range: &KeyRange, page: &mut Page| {
+            if self.is_sample {
+                return transaction.access(|stored| stored.scan(At::Applied, storage, range, direction, page));
+            }
             let Some(at) = transaction.source(snapshot, storage)? else { return Ok(()) };
             if snapshot.0.is_none() {
                 transaction.note_read(snapshot, at, storage, &|| range.clone())?;

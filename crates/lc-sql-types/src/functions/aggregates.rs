@@ -42,6 +42,11 @@ impl Accumulator for Count {
         Ok(())
     }
 
+    fn remove(&mut self, _: &Call, _: &[Value]) -> Result<bool> {
+        self.0 -= 1;
+        Ok(true)
+    }
+
     fn finish(&self, _: &Call) -> Result<Value> {
         ok(self.0)
     }
@@ -54,11 +59,13 @@ struct Sum {
     integers: i128,
     /// The sum of any other type.
     total: Value,
+    /// The total has the largest scale of its numbers, which removing one would not lower.
+    has_several_scales: bool,
 }
 
 impl Sum {
     fn start(average: bool) -> Box<dyn Accumulator> {
-        Box::new(Sum { average, count: 0, integers: 0, total: Value::Null })
+        Box::new(Sum { average, count: 0, integers: 0, total: Value::Null, has_several_scales: false })
     }
 }
 
@@ -67,12 +74,28 @@ impl Accumulator for Sum {
         self.count += 1;
         match (&mut self.total, &args[0]) {
             (_, Value::Int(next)) => self.integers += i128::from(*next),
-            (Value::Numeric(total), Value::Numeric(next)) => *total = total.plus(next)?,
+            (Value::Numeric(total), Value::Numeric(next)) => {
+                self.has_several_scales |= total.scale() != next.scale();
+                *total = total.plus(next)?;
+            }
             (Value::Interval(total), Value::Interval(next)) => *total = total.plus(*next, 1)?,
             (Value::Float(total), Value::Float(next)) => self.total = float_sum(*total, *next, call.result)?,
             (total, first) => *total = first.clone(),
         }
         Ok(())
+    }
+
+    fn remove(&mut self, _: &Call, args: &[Value]) -> Result<bool> {
+        self.count -= 1;
+        match (&mut self.total, &args[0]) {
+            (_, Value::Int(oldest)) => self.integers -= i128::from(*oldest),
+            (total, _) if self.count == 0 => *total = Value::Null,
+            (Value::Numeric(total), Value::Numeric(oldest)) if total.is_finite() && !self.has_several_scales => {
+                *total = total.minus(oldest)?
+            }
+            _ => return Ok(false),
+        }
+        Ok(true)
     }
 
     fn finish(&self, call: &Call) -> Result<Value> {
@@ -110,6 +133,10 @@ impl Accumulator for Extreme {
             (self.best, self.bytes) = (args[0].clone(), args[0].memory_bytes());
         }
         Ok(())
+    }
+
+    fn remove(&mut self, call: &Call, args: &[Value]) -> Result<bool> {
+        Ok(call.collation.compare(&args[0], &self.best) == self.worse)
     }
 
     fn finish(&self, _: &Call) -> Result<Value> {

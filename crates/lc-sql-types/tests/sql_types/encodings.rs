@@ -3,7 +3,7 @@
 use std::hash::{BuildHasher, RandomState};
 
 use lc_sql_types::{EnumLabel, Inet, Interval, KeyOrder, SqlState, Type, Value};
-use lc_sql_types::{decode_row, decode_value, encode_key, encode_row, encode_value};
+use lc_sql_types::{can_decode_key, decode_key, decode_row, decode_value, encode_key, encode_row, encode_value};
 use proptest::collection::{btree_map, btree_set, vec};
 use proptest::prelude::{BoxedStrategy, Strategy, any};
 use proptest::sample::{Index, select};
@@ -59,6 +59,11 @@ fn group() -> impl Strategy<Value = (Type, Vec<Value>)> {
 }
 
 fn check_round_trips(ty: Type, value: &Value) {
+    for descending in [false, true].into_iter().filter(|_| can_decode_key(ty)) {
+        let key = written(|out| encode_key(value, KeyOrder { descending, nulls_first: false }, out));
+        let rest = &mut &key[..];
+        assert_eq!((decode_key(rest, ty, descending).as_ref(), rest.len()), (Some(value), 0));
+    }
     let text = value.to_text(ty, ENV).unwrap();
     let decoded = decode_value(&mut &stored(value)[..]).unwrap();
     for copy in [parse(&text, ty), Value::from_binary(&binary(value, ty), ty, ENV).unwrap(), decoded] {
@@ -103,8 +108,8 @@ proptest! {
         let all: Vec<_> = TEXTS.iter().flat_map(|(ty, _)| values(*ty)).chain([Value::Null]).collect();
         let bytes = written(|out| encode_row(row.iter().map(|(id, index)| (*id, index.get(&all))), out));
         let (wanted, absent) = (wanted.into_iter().zip(0..).collect::<Vec<_>>(), Value::text("absent"));
-        let mut out = vec![absent.clone(); wanted.len()];
-        decode_row(&bytes, &wanted, &mut out).unwrap();
+        let mut out = vec![Value::text(""); wanted.len()];
+        decode_row(&bytes, &wanted, &mut out, &|_| absent.clone()).unwrap();
         for (id, place) in wanted {
             assert_eq!(&out[place], row.get(&id).map_or(&absent, |index| index.get(&all)));
         }

@@ -87,7 +87,8 @@ impl Binder<'_, '_> {
             let pos = right.columns.first().map_or(0, |column| column.expr.pos);
             return Err(error!(SYNTAX_ERROR, "each {construct} query must have the same number of columns").at(pos));
         }
-        let (mut combine, mut columns) = (Combine { op, all, slots: vec![], sources: vec![], recursion }, Vec::new());
+        let (mut combine, mut columns) =
+            (Combine { op, all, slots: vec![], sources: vec![], recursion, order: vec![] }, Vec::new());
         for (a, b) in left.columns.iter_mut().zip(&mut right.columns) {
             let first_type = a.expr.ty;
             let (ty, typmod) = self.unify(vec![&mut a.expr, &mut b.expr], &construct)?;

@@ -262,7 +262,7 @@ impl<'a, 'c> Frame<'a, 'c> {
             if !self.is_volatile() && (plan.locks || !plan.writes.is_empty()) {
                 bail!(FEATURE_NOT_SUPPORTED, "{} is not allowed in a non-volatile function", plan.description());
             } else if !self.is_volatile() || !session::lock_for_nested_reading(&self.cx, &plan)? {
-                break plan;
+                break plan.for_values(&mut self.cx, &values)?;
             }
         };
         let (fields, outer) =

@@ -285,11 +285,15 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
     Ok(())
 }
 
-/// `VACUUM` and `ANALYZE` only check their names: storage has no dead rows, and always knows its row counts.
+/// `VACUUM` and `ANALYZE` renew the statistics, when a plan next needs them. Storage has no dead rows.
 pub(crate) fn vacuum(cx: &mut Context, tables: &[(Name, Vec<String>)]) -> Result<()> {
+    if tables.is_empty() {
+        cx.session.database.statistics.forget(None);
+    }
     for (name, columns) in tables.iter().filter(|(name, _)| !names_system_relation(name)) {
         if let Relation::Table(table) = find_relation(cx, name)? {
             columns.iter().try_for_each(|column| find_column(&table.name, &table.columns, column).map(drop))?;
+            cx.session.database.statistics.forget(Some(table));
         }
     }
     Ok(())

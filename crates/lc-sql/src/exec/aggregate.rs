@@ -1,4 +1,4 @@
-//! Aggregation by hashing. Groups are returned in the order in which they first appear.
+//! Aggregation by hashing. Groups are returned in the order in which they first appear. A sorted input is aggregated in parts.
 //!
 //! Once the groups fill their share of the memory, the rows of further groups are sorted by key, and aggregated afterwards.
 //! Likewise, once the accumulators of a call have grown too much, its further rows are sorted by group.
@@ -42,6 +42,12 @@ impl Running {
             self.bytes = bytes;
         }
         Ok(())
+    }
+
+    /// See [`Accumulator::remove`].
+    pub fn remove(&mut self, callee: &Callee, result: Type, args: &[Value], m: &Machine) -> Result<bool> {
+        Ok(callee.function.strict && args.iter().any(Value::is_null)
+            || self.accumulator.remove(&m.call(callee, result), args)?)
     }
 
     pub fn value(&self, callee: &Callee, result: Type, m: &Machine) -> Result<Value> {
@@ -163,6 +169,8 @@ pub(super) struct State {
     /// Set once the memory has no space for further groups. Each row has a key as in `groups`, the dependents, and for
     /// each call whether it counts, and its values.
     deferred: Option<Box<Sorter>>,
+    /// The input's slots hold a row whose presorted keys have ended the current groups.
+    has_row: bool,
 }
 
 /// The deferred groups that are aggregated at a time.
@@ -183,12 +191,16 @@ impl State {
             self.clear(m);
             self.deferred.take().iter_mut().for_each(|sorter| sorter.clear(m));
             self.calls.resize_with(aggregate.calls.len(), CallState::default);
+            self.has_row = false;
             self.fill(aggregate, inputs, m)?;
         }
         if self.position == self.groups.rows.len() {
             self.clear(m);
             if !self.fill_deferred(aggregate, m)? {
-                return Ok(false);
+                if !self.has_row {
+                    return Ok(false);
+                }
+                self.fill(aggregate, inputs, m)?;
             }
         }
         let group = self.position;
@@ -226,7 +238,15 @@ impl State {
         if is_total {
             groups.extend(self.group(aggregate, &mut others, m)?);
         }
-        while inputs.next(0, m)? {
+        let (mut presorted, mut first) = (Vec::new(), None);
+        while std::mem::take(&mut self.has_row) || inputs.next(0, m)? {
+            if !aggregate.presorted.is_empty() {
+                m.eval_into(&aggregate.presorted, &mut presorted)?;
+                self.has_row = *first.get_or_insert_with(|| presorted.clone()) != presorted;
+                if self.has_row {
+                    break;
+                }
+            }
             let (exprs, count) = (aggregate.keys.iter().map(|(_, key)| key), self.groups.rows.len());
             if let Some((_, sets)) = &aggregate.sets {
                 m.eval_into(exprs, &mut keys)?;

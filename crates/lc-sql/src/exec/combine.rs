@@ -5,6 +5,7 @@ use std::mem;
 use lc_sql_syntax::ast::SetOperator;
 use lc_sql_types::{Result, Value};
 
+use super::sort::compare;
 use super::spill::SeenRows;
 use super::{Inputs, Machine, Spool};
 use crate::plan::Expr;
@@ -32,11 +33,15 @@ pub(super) struct State {
     /// The rows of the current round of a recursion, and the number of rounds in all runs.
     produced: Spool,
     rounds: i64,
+    /// For a merge, the next row of each input that has one: its sort keys, then its columns. The least is last.
+    heads: Vec<(usize, Vec<Value>)>,
 }
 
 impl State {
     pub fn next(&mut self, combine: &Combine, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
-        if inputs.starting {
+        if !combine.order.is_empty() {
+            return self.next_merged(combine, inputs, m);
+        } else if inputs.starting {
             self.start(combine, inputs, m)?;
         }
         loop {
@@ -62,6 +67,28 @@ impl State {
                 _ => return Ok(false),
             }
         }
+    }
+
+    fn next_merged(&mut self, combine: &Combine, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
+        if inputs.starting {
+            self.heads.clear();
+        }
+        for input in if inputs.starting { 0..combine.sources.len() } else { self.input..self.input + 1 } {
+            if inputs.next(input, m)? {
+                let mut row = Vec::new();
+                m.assign(combine.slots.iter().zip(&combine.sources[input]))?;
+                m.eval_into(combine.order.iter().map(|key| &key.expr), &mut row)?;
+                row.extend(combine.slots.iter().map(|slot| m.vars.slots[*slot].clone()));
+                let at = self.heads.partition_point(|(other, head)| {
+                    compare(&combine.order, head, &row).then(other.cmp(&input)).is_gt()
+                });
+                self.heads.insert(at, (input, row));
+            }
+        }
+        let Some((input, row)) = self.heads.pop() else { return Ok(false) };
+        self.input = input;
+        m.restore(&combine.slots, &row[combine.order.len()..]);
+        Ok(true)
     }
 
     fn start(&mut self, combine: &Combine, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {

@@ -36,7 +36,7 @@ fn member(value: &Value, sorted: &[Value]) -> Option<bool> {
 
 impl Machine<'_, '_> {
     /// The value of an expression that needs no computing.
-    #[inline]
+    #[inline(always)]
     fn peek<'v>(&'v self, expr: &'v Expr) -> Option<&'v Value> {
         match &expr.op {
             Op::Slot(slot) => Some(&self.vars.slots[*slot]),
@@ -71,7 +71,14 @@ impl Machine<'_, '_> {
     #[inline]
     pub(super) fn holds(&mut self, conditions: &[Expr]) -> Result<bool> {
         for condition in conditions {
-            if !matches!(self.eval(condition)?, Value::Bool(true)) {
+            let holds = if let (Op::Compare(comparison), [left, right]) = (&condition.op, &condition.args[..])
+                && let (Some(a), Some(b)) = (self.peek(left), self.peek(right))
+            {
+                !a.is_null() && !b.is_null() && comparison.holds(a.cmp(b))
+            } else {
+                matches!(self.eval(condition)?, Value::Bool(true))
+            };
+            if !holds {
                 return Ok(false);
             }
         }
@@ -149,6 +156,7 @@ impl Machine<'_, '_> {
             }
             (Op::Conform { declared, explicit }, [value]) => conform(self.cx, mem::take(value), *declared, *explicit)?,
             (Op::Cast { cast, .. }, [value]) => cast.apply(mem::take(value), self.cx)?,
+            (Op::SourceBound { cast, is_upper }, [limit]) => cast.source_bound(limit, *is_upper, self.cx)?,
             (Op::Typmod { explicit }, [value]) => mem::take(value).apply_typmod(expr.ty, expr.typmod, *explicit)?,
             (Op::Not, [Value::Bool(value)]) => Value::Bool(!*value),
             (Op::Is { test: wanted, negated }, [value]) => Value::Bool(test(value, *wanted, *negated)),

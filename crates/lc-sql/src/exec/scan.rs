@@ -122,17 +122,16 @@ impl Lookups {
                 );
             }
             equal.reverse();
+            let is_bounded = path.skips_nulls || path.pattern.is_some();
             match bounds(path, m)? {
                 None => continue,
-                Some([Bound::Unbounded, Bound::Unbounded]) if !path.backward => {
-                    reader.lookup(m.snapshot, index, &equal)
-                }
+                Some(_) if !is_bounded && !path.backward => reader.lookup(m.snapshot, index, &equal),
                 Some([low, high]) => {
                     let direction = if path.backward { Direction::Backward } else { Direction::Forward };
                     reader.scan_index(
                         m.snapshot,
                         index,
-                        index_range(index, &equal, low.as_ref(), high.as_ref()),
+                        index_range(index, &equal, is_bounded.then_some([low.as_ref(), high.as_ref()])),
                         direction,
                     );
                 }
@@ -166,7 +165,11 @@ impl TableState {
             }
         }
         loop {
-            while let Some(id) = reader.next(m.cx.txn, &mut m.vars.slots[scan.first..scan.row_id()])? {
+            let path = scan.paths.get(self.lookups.started_paths.wrapping_sub(1));
+            let covering = path.and_then(|path| Some((&scan.table.indexes[path.index], path.covering.as_deref()?)));
+            while let Some(id) =
+                reader.next_through(m.cx.txn, &mut m.vars.slots[scan.first..scan.row_id()], covering)?
+            {
                 m.vars.slots[scan.row_id()] = Value::Int(id as i64);
                 m.cx.session.code.read |= Partition::of_row(id);
                 if self.lookups.unfound.take().is_some() && m.vars.checks_moves {

@@ -1,6 +1,7 @@
 //! `ORDER BY` and `LIMIT`.
 
 use std::cmp::Ordering;
+use std::mem;
 
 use lc_sql_types::{Result, Value, bail};
 
@@ -12,6 +13,8 @@ use crate::plan::node::{Limit, Sort, SortKey};
 
 /// The rows that are sorted between two checks for interrupts.
 const RUN_ROWS: usize = 1 << 16;
+/// A batch of presorted rows ends at the first change of their keys after this many.
+const BATCH_ROWS_MIN: usize = 32;
 
 #[inline]
 pub(super) fn compare(keys: &[SortKey], a: &[Value], b: &[Value]) -> Ordering {
@@ -41,13 +44,18 @@ pub(super) fn sorted(rows: &Rows, m: &Machine, compare: impl Fn(&[Value], &[Valu
 
 #[derive(Default)]
 pub(super) struct SortState {
-    /// The keys, then the saved slots.
+    /// The keys, then the saved slots. With a presorted input, it has one batch of rows at a time.
     sorter: Sorter,
+    /// The saved slots of the first row of the next batch.
+    ahead: Option<Vec<Value>>,
 }
 
 impl SortState {
     pub fn next(&mut self, sort: &Sort, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         if inputs.starting {
+            self.ahead = None;
+        }
+        if inputs.starting || self.ahead.is_some() && self.sorter.current().is_none() {
             self.fill(sort, inputs, m)?;
         }
         let Some(row) = self.sorter.current() else {
@@ -66,8 +74,18 @@ impl SortState {
         let top = counts.reduce(usize::saturating_add).unwrap_or(usize::MAX).max(1);
         let (by_keys, mut is_cut) = (|a: &[Value], b: &[Value]| compare(&sort.keys, a, b), false);
         self.sorter.clear(m);
-        while inputs.next(0, m)? {
+        // This also gives the input its slots back as it left them.
+        let mut has_row = self.ahead.take().map(|row| m.restore(&sort.saved, &row)).is_some();
+        let (mut count, mut last) = (0, Vec::new());
+        while mem::take(&mut has_row) || inputs.next(0, m)? {
             m.eval_into(sort.keys.iter().map(|key| &key.expr), &mut key)?;
+            count += 1;
+            if sort.presorted > 0 && count == top.min(BATCH_ROWS_MIN) {
+                last = key[..sort.presorted].to_vec();
+            } else if !key.starts_with(&last) {
+                self.ahead = Some(sort.saved.iter().map(|slot| m.vars.slots[*slot].clone()).collect());
+                break;
+            }
             if is_cut && !self.sorter.has_spilled() && by_keys(&key, self.sorter.rows.get(top - 1)).is_ge() {
                 continue;
             }

@@ -1,4 +1,4 @@
-//! Window functions, computed for one stored partition at a time.
+//! Window functions, computed for one stored partition at a time. It is read only as far as the calls look ahead.
 
 use std::ops::Range;
 
@@ -10,13 +10,20 @@ use super::{Inputs, Machine, Spool};
 use crate::plan::node::{Edge, Frame, Window, WindowCall, WindowFunction};
 use crate::plan::{Callee, Expr};
 
+/// The rows that are read beyond those that the current row needs.
+const BATCH_ROWS: usize = 16;
+
 #[derive(Default)]
 pub(super) struct State {
     /// The partition keys, the sort keys and the saved slots. The first row of the next partition may follow.
     rows: Spool,
-    /// The first row of each group of peers, then the length of the partition.
+    /// The first row of each group of peers, then the length of the partition once it is complete.
     peers: Spool,
     len: usize,
+    is_complete: bool,
+    /// The keys of the last row so far.
+    last_keys: Vec<Value>,
+    lookahead: Option<usize>,
     /// The rows of the current group.
     own_peers: Range<usize>,
     row: usize,
@@ -49,8 +56,14 @@ impl State {
         if (inputs.starting || self.row == self.len) && !self.next_partition(window, inputs, m)? {
             return Ok(false);
         }
-        if self.row == self.own_peers.end {
-            self.group += usize::from(self.row > 0);
+        let begins_group = self.row == self.own_peers.end;
+        self.group += usize::from(begins_group && self.row > 0);
+        if !self.is_complete && !self.has_enough(0) {
+            self.rows.load(self.len - 1, &window.saved, &mut m.vars.slots)?;
+            let has_row = inputs.next(0, m)?;
+            self.read(window, has_row, inputs, m)?;
+        }
+        if begins_group {
             self.own_peers = self.row..first_row(&self.peers, self.group + 1)?;
         }
         self.rows.load(self.row, &window.saved, &mut m.vars.slots)?;
@@ -71,7 +84,8 @@ impl State {
 
     fn next_partition(&mut self, window: &Window, inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
         // Loading the row that was read ahead also gives the input its slots back as it left them.
-        let mut has_row = if inputs.starting {
+        let has_row = if inputs.starting {
+            self.lookahead = window.lookahead();
             inputs.next(0, m)?
         } else {
             self.rows.load(self.row, &window.saved, &mut m.vars.slots)?
@@ -83,15 +97,27 @@ impl State {
             call.args.clear(m);
             call.running.take().into_iter().for_each(|(running, ..)| running.release(m));
         }
-        let (mut values, mut previous, mut len) = (Vec::new(), Vec::new(), 0);
+        (self.row, self.group, self.len, self.own_peers, self.is_complete) = (0, 0, 0, 0..0, false);
+        self.read(window, has_row, inputs, m).map(|()| has_row)
+    }
+
+    /// Whether the current row's peers have ended, and the rows that it looks at and some more have been read.
+    fn has_enough(&self, more: usize) -> bool {
+        self.peers.len() > self.group + 1
+            && self.lookahead.is_some_and(|rows| self.len - self.row > rows.saturating_add(more + 1))
+    }
+
+    /// Stores rows of the partition, beginning with that in the input's slots.
+    fn read(&mut self, window: &Window, mut has_row: bool, inputs: &mut Inputs, m: &mut Machine) -> Result<()> {
+        let mut values = Vec::new();
         while has_row {
             m.eval_into(window.partition.iter().chain(window.order.iter().map(|key| &key.expr)), &mut values)?;
             self.rows.push(&values, &window.saved, m)?;
-            if len > 0 && !previous.starts_with(&values[..window.partition.len()]) {
+            if self.len > 0 && !self.last_keys.starts_with(&values[..window.partition.len()]) {
                 break;
-            } else if len == 0 || previous != values {
-                self.peers.push(&[Value::Int(len as i64)], &[], m)?;
-                std::mem::swap(&mut previous, &mut values);
+            } else if self.len == 0 || self.last_keys != values {
+                self.peers.push(&[Value::Int(self.len as i64)], &[], m)?;
+                std::mem::swap(&mut self.last_keys, &mut values);
             }
             for ((_, call), state) in window.calls.iter().zip(&mut self.calls) {
                 let counts = m.holds(call.filter.as_slice())?;
@@ -101,11 +127,14 @@ impl State {
                     state.args.push(&values, &[], m)?;
                 }
             }
-            (len, has_row) = (len + 1, inputs.next(0, m)?);
+            self.len += 1;
+            if self.has_enough(BATCH_ROWS) {
+                return Ok(());
+            }
+            has_row = inputs.next(0, m)?;
         }
-        self.peers.push(&[Value::Int(len as i64)], &[], m)?;
-        (self.row, self.group, self.len, self.own_peers) = (0, 0, len, 0..0);
-        Ok(len > 0)
+        self.is_complete = true;
+        self.peers.push(&[Value::Int(self.len as i64)], &[], m)
     }
 }
 
@@ -259,7 +288,19 @@ impl CallState {
         })
     }
 
-    /// Continues the previous row's aggregate if the frame has only grown at its end.
+    /// Calls `visit` with a row's arguments, unless the filter rejects it.
+    fn visit(args: &Spool, call: &WindowCall, row: usize, mut visit: impl FnMut(&[Value]) -> Result<()>) -> Result<()> {
+        // A call without arguments and filter has no stored rows.
+        if args.len() == 0 {
+            return visit(&[]);
+        }
+        args.with(row, |row| match row.split_at(call.args.len()) {
+            (_, [Value::Bool(false)]) => Ok(()),
+            (args, _) => visit(args),
+        })?
+    }
+
+    /// Continues the previous row's aggregate if the frame has moved forward, and the aggregate can drop the rows that left it.
     fn aggregate(
         &mut self,
         call: &WindowCall,
@@ -267,10 +308,17 @@ impl CallState {
         [first, second, third]: [Range<usize>; 3],
         m: &mut Machine,
     ) -> Result<Value> {
-        let has_grown = |old: &Range<usize>| {
-            call.frame.exclusion == FrameExclusion::NoOthers && old.start == first.start && old.end <= first.end
-        };
-        if let Some((stale, ..)) = self.running.take_if(|(_, covered, _)| !has_grown(covered)) {
+        let mut continues = call.frame.exclusion == FrameExclusion::NoOthers;
+        if let Some((running, old, value)) = &mut self.running {
+            continues &= (old.start..=old.end).contains(&first.start) && old.end <= first.end;
+            while continues && old.start < first.start {
+                CallState::visit(&self.args, call, old.start, |args| {
+                    running.remove(callee, call.result, args, m).map(|can| (continues, *value) = (can, None))
+                })?;
+                old.start += 1;
+            }
+        }
+        if let Some((stale, ..)) = self.running.take_if(|_| !continues) {
             stale.release(m);
         }
         let (running, covered, value) = match &mut self.running {
@@ -279,12 +327,9 @@ impl CallState {
         };
         for row in (covered.end..first.end).chain(second).chain(third) {
             m.tick()?;
-            let mut add = |row: &[Value]| match row.split_at(call.args.len()) {
-                (_, [Value::Bool(false)]) => Ok(()),
-                (args, _) => running.add(callee, call.result, args, m).map(|()| *value = None),
-            };
-            // A call without arguments and filter has no stored rows.
-            if self.args.len() == 0 { add(&[])? } else { self.args.with(row, add)?? }
+            CallState::visit(&self.args, call, row, |args| {
+                running.add(callee, call.result, args, m).map(|()| *value = None)
+            })?;
         }
         *covered = first;
         match value {

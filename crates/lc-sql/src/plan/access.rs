@@ -1,14 +1,14 @@
 //! The choice between a sequential scan and the indexes of a table.
 
-use std::ops::{Bound, RangeInclusive};
+use std::ops::Bound;
 
-use lc_sql_syntax::ast::IsTest;
-use lc_sql_types::{Comparison, Result, Type, Value, like_prefix, regex_prefix};
+use lc_sql_types::{Comparison, Result, Type};
 
-use super::estimate::{FETCH_COST, FEW, Goal, SEEK_COST, Spread, array_length, table_rows};
+use super::estimate::{ENTRY_COST, FETCH_COST, FEW, Goal, SEEK_COST, TABLE_ROWS_MIN, table_rows};
 use super::logic::implies;
-use super::node::{Estimate, IndexPath, Node, PatternKind, Probe, Scan, Step, SystemScan};
-use super::regions::generated_region;
+use super::node::{Estimate, IndexPath, Node, PatternKind, Probe, Scan, SortKey, Step, SystemScan};
+use super::search::Search;
+use super::selectivity::Spread;
 use super::{Expr, Op, Planner, Slot};
 use crate::bind::RowExpr;
 use crate::schema::Table;
@@ -50,99 +50,10 @@ impl IndexShape {
     }
 }
 
-impl PatternKind {
-    /// The text with which all matches start.
-    pub fn prefix(self, pattern: &str) -> String {
-        match self {
-            PatternKind::Like => like_prefix(pattern),
-            PatternKind::Regex => regex_prefix(pattern),
-        }
-    }
-}
-
-/// The conditions on the rows of one scan.
-struct Search<'a> {
-    conditions: &'a [Expr],
-    own: RangeInclusive<Slot>,
-}
-
-impl Search<'_> {
-    /// True if the value is known before the scan starts.
-    fn is_fixed(&self, expr: &Expr) -> bool {
-        !expr.reads(&|slot| self.own.contains(&slot)) && !expr.varies()
-    }
-
-    /// The first condition from which `read` gets something, by its position.
-    fn find<T>(&self, read: impl Fn(&Expr) -> Option<T>) -> Option<(usize, T)> {
-        self.conditions.iter().enumerate().find_map(|(index, condition)| Some((index, read(condition)?)))
-    }
-
-    fn compared(&self, key: &Expr, wanted: Comparison) -> Option<(usize, Expr)> {
-        self.find(|condition| {
-            let found = condition
-                .comparisons()
-                .find(|(left, comparison, right)| *comparison == wanted && *left == key && self.is_fixed(right));
-            found.map(|(_, _, value)| value.clone())
-        })
-    }
-
-    fn single(&self, key: &Expr) -> Option<(usize, Probe)> {
-        self.compared(key, Comparison::Eq).map(|(index, value)| (index, Probe::One(value))).or_else(|| {
-            self.find(|condition| match (&condition.op, &condition.args[..]) {
-                _ if condition == key && !key.is_volatile() => Some(Probe::One(Expr::constant(true, Type::BOOL))),
-                (Op::Not, [operand]) if operand == key => Some(Probe::One(Expr::constant(false, Type::BOOL))),
-                (Op::Is { test: IsTest::Null, negated: false }, [operand]) if operand == key && !key.ty.is_row() => {
-                    Some(Probe::Null)
-                }
-                _ => None,
-            })
-        })
-    }
-
-    fn probe(&self, key: &Expr) -> Option<(usize, Probe)> {
-        let list = |condition: &Expr| {
-            let (_, array) =
-                condition.as_membership().filter(|(member, array)| *member == key && self.is_fixed(array))?;
-            Some(Probe::Any(array.clone()))
-        };
-        self.single(key).or_else(|| self.find(list))
-    }
-
-    fn bound(&self, key: &Expr, strict: Comparison, weak: Comparison, used: &mut Vec<usize>) -> Bound<Expr> {
-        let excluded = self.compared(key, strict).map(|(index, value)| (index, Bound::Excluded(value)));
-        let found = excluded.or_else(|| self.compared(key, weak).map(|(index, value)| (index, Bound::Included(value))));
-        used.extend(found.as_ref().map(|(index, _)| index));
-        found.map_or(Bound::Unbounded, |(_, bound)| bound.map(|value| value.without_sort_key().clone()))
-    }
-
-    /// The conditions that select partitions.
-    fn regions(&self, scan: &Scan, rules: &Rules) -> Vec<Expr> {
-        let Some(region) = scan.region() else { return vec![] };
-        let column = |position: usize| Expr::slot(scan.first + position, scan.table.columns[position].ty);
-        let fixed = |position| self.compared(&column(position), Comparison::Eq).map(|(_, value)| value);
-        let generated = generated_region(&scan.table, rules, fixed)
-            .filter(|value| !value.has_subquery())
-            .map(|value| Expr::boolean(Op::Compare(Comparison::Eq), vec![column(region - scan.first), value]));
-        let selects = |condition: &&Expr| {
-            condition.reads(&|slot| slot == region)
-                && !condition.reads(&|slot| slot != region && self.own.contains(&slot))
-                && condition.find(&|part| part.subplan().is_some() && !part.args.is_empty()).is_none()
-                && !condition.is_volatile()
-        };
-        self.conditions.iter().filter(selects).cloned().chain(generated).collect()
-    }
-
-    fn pattern(&self, key: &Expr) -> Option<(usize, (PatternKind, Expr))> {
-        self.find(|condition| {
-            let (Op::Call(callee), [subject, pattern]) = (&condition.op, &condition.args[..]) else { return None };
-            let kind = match (callee.function.signature.name, callee.types[0]) {
-                ("~~", Type::TEXT | Type::NAME) => PatternKind::Like,
-                ("~", Type::TEXT | Type::NAME) => PatternKind::Regex,
-                _ => return None,
-            };
-            let is_open = matches!(&pattern.op, Op::Constant(Value::Text(text)) if kind.prefix(text).is_empty());
-            (subject == key && self.is_fixed(pattern) && !is_open).then(|| (kind, pattern.clone()))
-        })
+impl IndexPath {
+    fn new(index: usize, backward: bool) -> IndexPath {
+        let (low, high, (equal, conditions)) = (Bound::Unbounded, Bound::Unbounded, Default::default());
+        IndexPath { index, equal, low, high, skips_nulls: false, pattern: None, backward, covering: None, conditions }
     }
 }
 
@@ -153,7 +64,9 @@ struct Access {
     /// The conditions that need no further check, by position.
     used: Vec<usize>,
     cost: f64,
-    ordered: bool,
+    /// The most rows that the paths are expected to find.
+    found: f64,
+    sorted: usize,
     /// At most one row is read, whatever the size of the table.
     single: bool,
     is_lookup: bool,
@@ -163,97 +76,114 @@ struct Access {
 struct Source<'a> {
     scan: &'a Scan,
     shapes: Vec<IndexShape>,
-    rows: f64,
+    /// The expected size of each index.
+    entries: Vec<f64>,
 }
 
 impl Source<'_> {
-    /// Whether to read the index backward for the goal's order, if it has that order.
-    fn direction(&self, index: usize, search: &Search, goal: &Goal) -> Option<bool> {
+    /// The number of the goal's keys whose order an index has, and whether it has to be read backward for that.
+    fn direction(&self, index: usize, search: &Search, goal: &Goal) -> (usize, bool) {
         let (table, varies) = (&self.scan.table, |key: &Expr| search.single(key).is_none());
         let mut keys = self.shapes[index].keys.iter().zip(&table.indexes[index].keys).filter(|(key, _)| varies(key));
         let mut backward = None;
-        for wanted in goal.order.iter().filter(|wanted| varies(wanted.expr.without_sort_key())) {
-            let (value, key) = keys.next().filter(|&(value, key)| value.clone().sort_key(key.order) == wanted.expr)?;
+        let mut has_order = |wanted: &SortKey| {
+            let Some((value, key)) =
+                keys.next().filter(|&(value, key)| value.clone().sort_key(key.order) == wanted.expr)
+            else {
+                return false;
+            };
             let reversed = key.descending != wanted.order.descending;
             let has_no_nulls = || {
                 key.column().is_some_and(|id| table.column(id).not_null)
-                    || implies(search.conditions, &value.clone().null_test(true))
+                    || implies(&search.conditions, &value.clone().null_test(true))
             };
-            if *backward.get_or_insert(reversed) != reversed
-                || (key.nulls_first != wanted.order.nulls_first) != reversed && !has_no_nulls()
-            {
-                return None;
-            }
-        }
-        Some(backward.unwrap_or(false))
+            ((key.nulls_first != wanted.order.nulls_first) == reversed || has_no_nulls())
+                && *backward.get_or_insert(reversed) == reversed
+        };
+        let sorted =
+            goal.order.iter().take_while(|wanted| !varies(wanted.expr.without_sort_key()) || has_order(wanted)).count();
+        // Keys with one value alone would let a sort return nothing early.
+        (if backward.is_some() || sorted == goal.order.len() { sorted } else { 0 }, backward == Some(true))
+    }
+
+    /// Whether the conditions give all keys of a unique index. Then no statistics could improve the plan.
+    fn is_lookup(&self, search: &Search) -> bool {
+        self.shapes.iter().zip(&self.scan.table.indexes).any(|(shape, index)| {
+            index.unique
+                && !index.deferrable
+                && shape.is_usable
+                && shape.covers(&search.conditions)
+                && shape.keys.iter().all(|key| search.compared(key, Comparison::Eq).is_some())
+        })
     }
 }
 
 impl Planner<'_, '_> {
     pub(super) fn scan(&mut self, mut scan: Box<Scan>, conditions: Vec<Expr>, goal: &Goal) -> Result<Node> {
-        let (rules, rows) =
-            (table::rules(self.cx, &scan.table)?, table_rows(self.cx, scan.table.storage, scan.table.partitions)?);
+        let (table, given) = (&scan.table, conditions.len());
+        let (rules, rows) = (table::rules(self.cx, table)?, table_rows(self.cx, table.storage, table.partitions)?);
+        let shapes = (0..table.indexes.len()).map(|index| IndexShape::new(table, &rules, index, scan.first)).collect();
+        let mut source = Source { scan: &scan, shapes, entries: vec![] };
+        let search = Search::new(conditions, scan.first..=scan.row_id());
+        let is_measured = rows > TABLE_ROWS_MIN && !source.is_lookup(&search);
+        if is_measured {
+            self.note_statistics(&scan)?;
+            self.note_values(&search.conditions, rows)?;
+        }
         self.note_spreads(&scan, rows);
-        let shapes = (0..scan.table.indexes.len())
-            .map(|index| IndexShape::new(&scan.table, &rules, index, scan.first))
-            .collect();
-        let (source, search) =
-            (Source { scan: &scan, shapes, rows }, Search { conditions: &conditions, own: scan.first..=scan.row_id() });
-        let matches = (rows * self.selectivity(&conditions)).max(1.0);
-        let estimate = |access: &Access| Estimate {
-            rows: if access.single { 1.0 } else { matches },
-            cost: access.cost,
-            ordered: access.ordered,
-        };
-
-        let indexed = (0..source.shapes.len()).filter_map(|index| self.index_access(&source, index, &search, goal));
-        let united = conditions.iter().filter_map(|condition| self.union_access(&source, condition, goal));
-        let mut best = Access { cost: rows, ordered: goal.order.is_empty(), ..Access::default() };
+        for index in &table.indexes {
+            source.entries.push(match index.predicate {
+                None => rows,
+                Some(_) if is_measured => {
+                    table::row_count(self.cx.txn, index.storage, table::readable(self.cx, table.partitions)?)? as f64
+                }
+                // An index is partial because few rows qualify.
+                Some(_) => rows / FEW,
+            });
+        }
+        let mut accesses = vec![Access { cost: rows, found: rows, ..Access::default() }];
+        accesses.extend(self.index_accesses(&source, &search, goal));
+        let matches =
+            accesses.iter().map(|it| it.found).fold(rows * self.estimator.selectivity(search.independent()), f64::min);
+        let estimate = |access: &Access| Estimate { rows: matches.max(1.0), cost: access.cost, sorted: access.sorted };
         let regions = search.regions(&scan, &rules);
-        let is_wide = scan.table.partitions.len() > 1 && regions.is_empty();
-        let rank = |access: &Access| (!access.single, is_wide && !access.is_lookup, goal.cost(estimate(access)));
-        for access in indexed.chain(united) {
-            if rank(&access) < rank(&best) {
-                best = access;
-            }
-        }
-        if !best.single {
-            self.program.sizes.insert(scan.table.storage, (scan.table.partitions, rows));
-        }
-        let estimate = estimate(&best);
-        let filter = conditions
+        let is_wide = table.partitions.len() > 1 && regions.is_empty();
+        let rank = |access: &Access| {
+            (!access.single, is_wide && !access.is_lookup, goal.cost(estimate(access), &self.estimator))
+        };
+        let best = accesses
             .into_iter()
-            .enumerate()
-            .filter(|(index, _)| !best.used.contains(index))
-            .map(|(_, condition)| condition)
-            .collect();
+            .reduce(|best, other| if rank(&other) < rank(&best) { other } else { best })
+            .unwrap_or_default();
+        if !best.single {
+            self.program.sizes.insert(table.storage, (table.partitions, rows));
+        }
+        let (estimate, numbered) = (estimate(&best), search.conditions.into_iter().zip(0..given));
+        let filter = numbered.filter(|(_, at)| !best.used.contains(at)).map(|(condition, _)| condition).collect();
         (scan.paths, scan.is_lookup, scan.regions) = (best.paths, best.is_lookup, regions);
         Ok(Node { step: Step::Scan(scan), inputs: vec![], filter, estimate })
     }
 
+    fn index_accesses(&self, source: &Source, search: &Search, goal: &Goal) -> Vec<Access> {
+        let indexed = (0..source.shapes.len()).filter_map(|index| self.index_access(source, index, search, goal));
+        indexed.chain(search.conditions.iter().filter_map(|condition| self.union_access(source, condition))).collect()
+    }
+
     fn index_access(&self, source: &Source, index: usize, search: &Search, goal: &Goal) -> Option<Access> {
         let (shape, descriptor) = (&source.shapes[index], &source.scan.table.indexes[index]);
-        if !shape.is_usable || !shape.covers(search.conditions) {
+        if !shape.is_usable || !shape.covers(&search.conditions) {
             return None;
         }
-        let direction = source.direction(index, search, goal);
-        let mut path = IndexPath {
-            index,
-            equal: vec![],
-            low: Bound::Unbounded,
-            high: Bound::Unbounded,
-            pattern: None,
-            backward: direction == Some(true),
-            conditions: vec![],
-        };
+        let (sorted, backward) = source.direction(index, search, goal);
+        let mut path = IndexPath::new(index, backward);
         let (mut used, mut seeks, mut is_counted) = (Vec::new(), 1.0, true);
         for (condition, probe) in shape.keys.iter().map_while(|key| search.probe(key)) {
             if let Probe::Any(array) = &probe {
                 is_counted &= matches!(array.op, Op::Constant(_) | Op::Array);
-                if seeks > 1.0 && (!is_counted || seeks * array_length(array) > COMBINATIONS_MAX) {
+                if seeks > 1.0 && (!is_counted || seeks * self.estimator.array_length(array) > COMBINATIONS_MAX) {
                     break;
                 }
-                seeks *= array_length(array);
+                seeks *= self.estimator.array_length(array);
             }
             used.push(condition);
             path.equal.push(probe);
@@ -261,12 +191,14 @@ impl Planner<'_, '_> {
         let mut rechecked = None;
         if let Some(key) = shape.keys.get(path.equal.len()) {
             let order = descriptor.keys[path.equal.len()].order;
-            let sorted = key.clone().sort_key(order);
-            path.low = search.bound(&sorted, Comparison::Gt, Comparison::Ge, &mut used);
-            path.high = search.bound(&sorted, Comparison::Lt, Comparison::Le, &mut used);
+            let ordered = key.clone().sort_key(order);
+            path.low = search.bound(&ordered, Comparison::Gt, Comparison::Ge, &mut used);
+            path.high = search.bound(&ordered, Comparison::Lt, Comparison::Le, &mut used);
             // Only byte order keeps the texts with one prefix together.
             let is_open = used.len() == path.equal.len() && !order.is_linguistic();
             (rechecked, path.pattern) = search.pattern(key).filter(|_| is_open).unzip();
+            used.extend(search.not_null(key).filter(|at| !used.contains(at)));
+            path.skips_nulls = used.len() > path.equal.len();
         }
         path.conditions = used.iter().chain(&rechecked).map(|index| search.conditions[*index].clone()).collect();
         let is_unique = descriptor.unique
@@ -274,53 +206,49 @@ impl Planner<'_, '_> {
             && path.equal.len() == shape.keys.len()
             && !path.equal.iter().any(|probe| matches!(probe, Probe::Null));
         let single = is_unique && path.equal.iter().all(|probe| matches!(probe, Probe::One(_)));
-        // An index is partial because few rows qualify, and it is on an expression because that is selective.
-        let indexed = if shape.predicate.is_empty() { source.rows } else { source.rows / FEW };
-        let mut fetched = indexed * self.selectivity(&path.conditions);
-        if !path.equal.is_empty() && shape.keys[0].as_slot().is_none() {
-            fetched = fetched.min(seeks * FEW);
+        let mut found = source.entries[index] * self.estimator.selectivity(&path.conditions);
+        if is_unique {
+            found = found.min(seeks);
+        } else if !path.equal.is_empty() && shape.keys[0].as_slot().is_none() {
+            // An index is on an expression because that is selective.
+            found = found.min(seeks * FEW);
         }
-        let cost = seeks * SEEK_COST + if is_unique { 0.0 } else { fetched * FETCH_COST };
-        Some(Access {
-            paths: vec![path],
-            used,
-            cost,
-            ordered: single || direction.is_some(),
-            single,
-            is_lookup: is_unique,
-        })
+        let row_cost = if source.scan.covering(index).is_some() { ENTRY_COST } else { FETCH_COST };
+        let (cost, sorted) = (
+            seeks * SEEK_COST + if is_unique { 0.0 } else { found * row_cost },
+            if single { goal.order.len() } else { sorted },
+        );
+        Some(Access { paths: vec![path], used, cost, found, sorted, single, is_lookup: is_unique })
     }
 
     /// Looks up each alternative of an `OR` in an index.
-    fn union_access(&self, source: &Source, condition: &Expr, goal: &Goal) -> Option<Access> {
-        let mut union = (condition.op == Op::Or).then(|| Access {
-            ordered: goal.order.is_empty(),
-            is_lookup: true,
-            ..Access::default()
-        })?;
+    fn union_access(&self, source: &Source, condition: &Expr) -> Option<Access> {
+        let mut union = (condition.op == Op::Or).then(|| Access { is_lookup: true, ..Access::default() })?;
         for alternative in &condition.args {
-            let conditions =
-                if alternative.op == Op::And { &alternative.args } else { std::slice::from_ref(alternative) };
-            let search = Search { conditions, own: source.scan.first..=source.scan.row_id() };
-            let all = (0..source.shapes.len())
-                .filter_map(|index| self.index_access(source, index, &search, &Goal::default()));
-            let best = all.min_by(|a, b| a.cost.total_cmp(&b.cost))?;
+            let search = Search::new(alternative.terms().to_vec(), source.scan.first..=source.scan.row_id());
+            let best = self
+                .index_accesses(source, &search, &Goal::default())
+                .into_iter()
+                .min_by(|a, b| a.cost.total_cmp(&b.cost))?;
             union.is_lookup &= best.is_lookup;
             union.cost += best.cost;
+            union.found += best.found;
             union.paths.extend(best.paths);
         }
         Some(union)
     }
 
     /// The rows of a system table are made on demand, so any key is better than none.
-    pub(super) fn system_scan(&mut self, mut scan: Box<SystemScan>, filter: Vec<Expr>, goal: &Goal) -> Node {
+    pub(super) fn system_scan(&mut self, mut scan: Box<SystemScan>, filter: Vec<Expr>) -> Node {
         let (table, first) = (scan.table, scan.first);
         let all = (table.estimated_rows(&self.cx.schema) as f64).max(FEW);
         for key in &table.keys {
             let unique = table.columns[*key].0 == "oid";
-            self.spreads.insert(first + key, Spread { distinct: if unique { all } else { all / 3.0 }, unique });
+            self.estimator
+                .spreads
+                .insert(first + key, Spread { distinct: if unique { all } else { all / 3.0 }, unique, values: None });
         }
-        let search = Search { conditions: &filter, own: first..=first + table.columns.len() - 1 };
+        let search = Search::new(filter.clone(), first..=first + table.columns.len() - 1);
         scan.key = table.keys.iter().find_map(|&position| {
             let key = Expr::slot(first + position, table.columns[position].1);
             let probe = search.probe(&key).map(|(_, probe)| probe).filter(|probe| !matches!(probe, Probe::Null));
@@ -328,15 +256,15 @@ impl Planner<'_, '_> {
         });
         let read = match &scan.key {
             None => all,
-            Some((_, Probe::Any(array))) => 3.0 * array_length(array),
+            Some((_, Probe::Any(array))) => 3.0 * self.estimator.array_length(array),
             Some(_) => 3.0,
         };
-        let rows = (all * self.selectivity(&filter)).min(read).max(1.0);
+        let rows = (all * self.estimator.selectivity(&filter)).min(read).max(1.0);
         Node {
             step: Step::System(scan),
             inputs: vec![],
             filter,
-            estimate: Estimate { rows, cost: read * FETCH_COST, ordered: goal.order.is_empty() },
+            estimate: Estimate { rows, cost: read * FETCH_COST, sorted: 0 },
         }
     }
 }

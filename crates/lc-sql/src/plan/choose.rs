@@ -3,17 +3,18 @@
 use std::mem;
 
 use lc_sql_syntax::ast::SetOperator;
-use lc_sql_types::{KeyOrder, Result, Value, bail};
+use lc_sql_types::{Result, Value, bail};
 
 use super::estimate::{FEW, Goal, HASH_COST, SORT_COST, UNKNOWN_ROWS, evaluation_cost};
-use super::node::{Aggregate, Combine, Estimate, Limit, Node, SortKey, Step};
+use super::node::{Combine, Estimate, Node, Step};
+use super::order::{last_row_number, use_order};
 use super::{Expr, Op, Planner, Slot, Slots};
 
 /// Substitution stops at this size, because each level of subqueries can multiply it.
 const SUBSTITUTED_SIZE_MAX: usize = 1000;
 
 /// The expression with slots replaced by their definitions, unless that repeats side effects or expensive work.
-fn substituted(expr: &Expr, definitions: &[(Slot, Expr)]) -> Option<Expr> {
+pub(super) fn substituted(expr: &Expr, definitions: &[(Slot, Expr)]) -> Option<Expr> {
     let is_cheap = |value: &Expr| {
         !value.is_volatile()
             && !value.has_subquery()
@@ -69,9 +70,9 @@ fn push_down(node: &Node, condition: &Expr) -> Option<Vec<Expr>> {
         Step::Combine(combine)
             if combine.recursion.is_none() && condition.size() * combine.sources.len() <= 20 * SUBSTITUTED_SIZE_MAX =>
         {
-            let definitions =
-                |source: &[Expr]| combine.slots.iter().copied().zip(source.iter().cloned()).collect::<Vec<_>>();
-            return combine.sources.iter().map(|source| substituted(condition, &definitions(source))).collect();
+            return (0..combine.sources.len())
+                .map(|input| substituted(condition, &combine.definitions(input)))
+                .collect();
         }
         _ => None,
     }?;
@@ -80,31 +81,12 @@ fn push_down(node: &Node, condition: &Expr) -> Option<Vec<Expr>> {
     (!pushed.reads_any(&own)).then(|| vec![pushed])
 }
 
-/// The goal for the input of a step that keeps the order of its rows.
-fn inherited(step: &Step, goal: &Goal) -> Option<Goal> {
-    match step {
-        Step::Lock(_) | Step::Distinct(_) => Some(goal.clone()),
-        Step::Map(values) => {
-            let order =
-                goal.order.iter().map(|key| Some(SortKey { expr: substituted(&key.expr, values)?, order: key.order }));
-            Some(Goal { order: order.collect::<Option<_>>()?, limit: goal.limit })
-        }
-        _ => None,
-    }
-}
-
 /// True if an outer join in the tree can set the slot to NULL.
 fn is_nullable(node: &Node, slot: Slot) -> bool {
     node.inputs.iter().enumerate().any(|(side, input)| match &node.step {
         Step::Join(join) if join.keeps[1 - side] => input.defined().contains(&slot),
         _ => is_nullable(input, slot),
     })
-}
-
-/// The rows that a limit reads.
-fn rows_read(limit: &Limit) -> Option<f64> {
-    let number = |expr: &Expr| expr.as_constant().map_or(Some(FEW), |value| Some(value.as_int().ok()?.max(1) as f64));
-    Some(number(limit.count.as_ref()?)? + limit.offset.as_ref().and_then(number).unwrap_or(0.0))
 }
 
 impl Planner<'_, '_> {
@@ -116,12 +98,15 @@ impl Planner<'_, '_> {
         conditions.extend(pushed.into_iter().flat_map(Expr::conjuncts));
         if conditions.extract_if(.., |it| matches!(it.op, Op::Constant(Value::Null | Value::Bool(false)))).count() > 0 {
             let empty = self.choose(node, conditions, &Goal::default())?.limit(0);
-            return Ok(Node { estimate: Estimate { rows: 0.0, cost: 0.0, ordered: true }, ..empty });
+            return Ok(Node { estimate: Estimate { rows: 0.0, cost: 0.0, sorted: goal.order.len() }, ..empty });
         }
         conditions.sort_by_cached_key(evaluation_cost);
+        if let Some(count) = last_row_number(&node, &conditions) {
+            node = node.limit_to(count);
+        }
         let planned = match node.step {
             Step::Scan(scan) => self.scan(scan, conditions, goal),
-            Step::System(scan) => Ok(self.system_scan(scan, conditions, goal)),
+            Step::System(scan) => Ok(self.system_scan(scan, conditions)),
             Step::Join(_) => self.joins(node, conditions, goal),
             _ => self.pass_through(node, conditions, goal),
         }?;
@@ -146,24 +131,29 @@ impl Planner<'_, '_> {
                 node.step = Node::default().limit(1).step;
             }
         }
-        let inherited = inherited(&node.step, goal);
-        let below = match &node.step {
-            Step::Sort(sort) => Goal { order: sort.keys.clone(), limit: goal.limit.filter(|_| goal.order.is_empty()) },
-            Step::Limit(limit) => Goal { order: vec![], limit: rows_read(limit) },
-            _ => inherited.clone().unwrap_or_default(),
-        };
-        for (mut input, pushed) in mem::take(&mut node.inputs).into_iter().zip(pushed) {
+        let goals =
+            (0..node.inputs.len()).map(|input| self.input_goal(&node.step, input, goal)).collect::<Result<Vec<_>>>()?;
+        for ((mut input, pushed), below) in mem::take(&mut node.inputs).into_iter().zip(pushed).zip(&goals) {
             let shortcut =
                 if let Step::Aggregate(aggregate) = &node.step { self.extremes(aggregate, &mut input)? } else { None };
-            let plain = self.choose(input, pushed, &below)?;
+            let plain = self.choose(input, pushed, below)?;
             node.inputs.push(shortcut.filter(|shortcut| shortcut.estimate.cost < plain.estimate.cost).unwrap_or(plain));
         }
+        if let Step::Combine(combine) = &mut node.step {
+            Planner::merge_inputs(combine, &mut node.inputs, goal, &goals);
+        }
+        let below = goals.into_iter().next().unwrap_or_default();
         node.estimate = self.estimate(&node, &below);
-        node.estimate.ordered = goal.order.is_empty() || inherited.is_some() && node.inputs[0].estimate.ordered;
+        node.estimate.sorted = use_order(&mut node, goal, &below);
+        self.complete_step(node)
+    }
+
+    /// Adapts a step to its planned inputs.
+    fn complete_step(&mut self, mut node: Node) -> Result<Node> {
         match (&node.step, &mut node.inputs[..]) {
-            (Step::Sort(_), [input]) if input.estimate.ordered => {
+            (Step::Sort(sort), [input]) if sort.presorted == sort.keys.len() => {
                 input.filter.append(&mut node.filter);
-                input.estimate.ordered = node.estimate.ordered;
+                input.estimate.sorted = node.estimate.sorted;
                 return Ok(mem::take(input));
             }
             (Step::Limit(limit), [Node { step: Step::Sort(sort), filter, .. }])
@@ -177,9 +167,8 @@ impl Planner<'_, '_> {
             (Step::Lock(locks), [input]) if locks.iter().any(|lock| is_nullable(input, lock.row_id)) => {
                 bail!(FEATURE_NOT_SUPPORTED, "FOR UPDATE cannot be applied to the nullable side of an outer join")
             }
-            (Step::Map(values), _) => {
-                values.iter().for_each(|(slot, value)| _ = self.spreads.insert(*slot, self.spread(value)))
-            }
+            (Step::Map(values), _) => self.estimator.inherit(values),
+            (Step::Aggregate(aggregate), _) => self.estimator.inherit(&aggregate.keys),
             _ => {}
         }
         Ok(node)
@@ -197,10 +186,11 @@ impl Planner<'_, '_> {
             Step::WorkTable { .. } => (1.0, 1.0),
             Step::Functions(_) => (rows * UNKNOWN_ROWS, cost + rows * UNKNOWN_ROWS),
             Step::Aggregate(aggregate) => {
-                let groups: f64 = aggregate.keys.iter().map(|(_, key)| self.spread(key).distinct).product();
+                let groups: f64 = self.estimator.groups(aggregate.keys.iter().map(|(_, key)| key));
                 (groups.min(rows), cost + rows * HASH_COST)
             }
-            Step::Distinct(_) | Step::Window(_) => (rows, cost + rows * HASH_COST),
+            Step::Distinct(keys) => (self.estimator.groups(keys).max(rows / FEW).min(rows), cost + rows * HASH_COST),
+            Step::Window(_) => (rows, cost + rows * HASH_COST),
             Step::Sort(_) => (rows, cost + rows * SORT_COST),
             Step::Limit(_) => {
                 // Only a scan is certain to stop early, and an index scan has to seek first.
@@ -209,46 +199,6 @@ impl Planner<'_, '_> {
             }
             _ => (rows, cost),
         };
-        Estimate { rows: (rows * self.selectivity(&node.filter)).max(1.0), cost, ordered: false }
-    }
-
-    /// For `min` and `max` alone, an input with one row for each call, taken from the end of an index.
-    fn extremes(&mut self, aggregate: &Aggregate, input: &mut Node) -> Result<Option<Node>> {
-        if !aggregate.keys.is_empty()
-            || aggregate.calls.is_empty()
-            || !matches!(input.step, Step::Scan(_))
-            || input.is_volatile()
-        {
-            return Ok(None);
-        }
-        let (mut ends, mut cost) = (Vec::new(), 0.0);
-        for (_, call) in &aggregate.calls {
-            let (name @ ("min" | "max"), [arg], None) =
-                (call.callee.function.signature.name, &call.args[..], &call.filter)
-            else {
-                return Ok(None);
-            };
-            let Some(scan) = self.duplicate(input).filter(|_| !arg.is_volatile()) else { return Ok(None) };
-            let order = KeyOrder { descending: name == "max", nulls_first: false };
-            let expr = arg.clone().sort_key(call.callee.collation);
-            let goal = Goal { order: vec![SortKey { expr, order }], limit: Some(1.0) };
-            let end = self.choose(scan, vec![arg.clone().null_test(true)], &goal)?;
-            if !end.estimate.ordered {
-                return Ok(None);
-            }
-            cost += goal.cost(end.estimate);
-            ends.push(end.limit(1));
-        }
-        let union = Combine {
-            op: SetOperator::Union,
-            all: true,
-            slots: vec![],
-            sources: vec![vec![]; ends.len()],
-            recursion: None,
-        };
-        Ok(Some(Node {
-            estimate: Estimate { rows: ends.len() as f64, cost, ordered: true },
-            ..Node::new(Step::Combine(union), ends)
-        }))
+        Estimate { rows: (rows * self.estimator.selectivity(&node.filter)).max(1.0), cost, sorted: 0 }
     }
 }

@@ -57,6 +57,11 @@ pub(crate) enum Op {
         cast: Cast,
         explicit: bool,
     },
+    /// See [`Cast::source_bound`].
+    SourceBound {
+        cast: Cast,
+        is_upper: bool,
+    },
     /// Applies the expression's type modifier.
     Typmod {
         explicit: bool,
@@ -258,6 +263,11 @@ impl Expr {
         (callee.function.comparison() == Some(Comparison::Eq)).then(|| (&self.args[0], &self.args[1]))
     }
 
+    /// The terms of a simplified conjunction, or else the expression itself.
+    pub fn terms(&self) -> &[Expr] {
+        if self.op == Op::And { &self.args } else { std::slice::from_ref(self) }
+    }
+
     /// The terms of a conjunction, without those that are always true.
     pub fn conjuncts(self) -> Vec<Expr> {
         match self.op {
@@ -314,6 +324,15 @@ impl Expr {
         self.reads(&|slot| slots.contains(&slot))
     }
 
+    pub fn has_parameter(&self) -> bool {
+        self.find(&|part| matches!(part.op, Op::Parameter(_))).is_some()
+    }
+
+    /// True if a subquery runs again for each row, because it reads one of these slots.
+    pub fn is_correlated(&self, test: &dyn Fn(Slot) -> bool) -> bool {
+        self.find(&|part| part.subplan().is_some() && part.reads(test)).is_some()
+    }
+
     pub fn has_subquery(&self) -> bool {
         self.find(&|part| matches!(part.op, Op::Subquery { .. })).is_some()
     }
@@ -362,7 +381,7 @@ impl Op {
             | Op::Quantified(callee, _) => callee.function.volatility,
             Op::Routine(routine) => routine.volatility,
             Op::Stored(call) => call.function.volatility,
-            Op::Cast { cast, .. } => cast.volatility(),
+            Op::Cast { cast, .. } | Op::SourceBound { cast, .. } => cast.volatility(),
             Op::Subquery { volatile: true, .. } => Volatility::Volatile,
             Op::Subquery { .. } | Op::JsonRecord(_) | Op::Transition(_) => Volatility::Stable,
             _ => Volatility::Immutable,

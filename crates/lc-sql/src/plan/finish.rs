@@ -94,6 +94,7 @@ fn prune_node(node: &mut Node, needed: &mut Slots) {
         Step::Scan(scan) => {
             scan.policy.iter().for_each(|condition| condition.add_slots(needed));
             scan.needed = (scan.first..scan.row_id()).map(|slot| needed.contains(&slot)).collect();
+            (0..scan.paths.len()).for_each(|at| scan.paths[at].covering = scan.covering(scan.paths[at].index));
         }
         Step::Map(values) => values.retain(|(slot, value)| needed.contains(slot) || value.is_volatile()),
         Step::Join(join) => {

@@ -1,62 +1,28 @@
 //! The order and the methods of joins.
 //!
-//! Adjacent inner and left joins are flattened into leaves and conditions. From each promising first leaf, the search
-//! adds the cheapest connected leaf until none is left. The right side of a left join waits for the leaves that its
-//! `ON` reads.
+//! From each promising first leaf of the [`Graph`], the search
+//! adds the cheapest connected leaf until none is left. If the result is costly, it searches again, and keeps several
+//! alternatives after each step. The right side of a left join waits for the leaves that its `ON` reads.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::mem;
 
 use lc_sql_types::{Result, Type};
 
-use super::estimate::{Goal, HASH_COST, SORT_COST};
-use super::logic::rejects_null;
+use super::estimate::{Goal, HASH_COST};
+use super::join_graph::{Graph, reduce_outer_join};
 use super::node::{Estimate, Hash, Node, Step};
-use super::regions::{distance_cost, is_known_early};
+use super::regions::distance_cost;
 use super::{Expr, Planner, Slot, Slots};
 
 /// The number of first leaves that are tried, times the number of leaves.
 const SEARCH_STEPS_MAX: usize = 100;
-
-/// Conditions on regions are no longer derived once a join has this many conditions.
-const CONDITIONS_MAX: usize = 256;
+/// A plan with this cost runs for some milliseconds, and so pays for a search that keeps this many alternatives.
+const WIDE_SEARCH_COST: f64 = 20_000.0;
+const WIDE_SEARCH_PLANS: usize = 24;
 
 /// The cost of testing a pair of stored rows.
 const PAIR_COST: f64 = 0.3;
-
-#[derive(Default)]
-struct Leaf {
-    /// The unplanned tree, with the conditions that read no other leaf.
-    bound: Option<Node>,
-    /// Its plan, and its plans with join conditions pushed into it.
-    plain: Node,
-    probed: BTreeMap<Vec<usize>, Node>,
-    defined: Slots,
-    /// The leaves that must come earlier.
-    after: BTreeSet<usize>,
-    /// The conditions that may become testable when this leaf is added.
-    conditions: Vec<usize>,
-    /// The right side of a left join.
-    optional: bool,
-    lateral: bool,
-    volatile: bool,
-    /// The cost of reading all regions, if `plain` does.
-    distance: f64,
-}
-
-struct Condition {
-    expr: Expr,
-    leaves: BTreeSet<usize>,
-    /// The optional leaf in whose `ON` the condition is.
-    on: Option<usize>,
-}
-
-#[derive(Default)]
-struct Graph {
-    leaves: Vec<Leaf>,
-    conditions: Vec<Condition>,
-    owners: BTreeMap<Slot, usize>,
-}
 
 #[derive(Clone, Copy, PartialEq)]
 enum Method {
@@ -66,7 +32,17 @@ enum Method {
     HashEarlier,
 }
 
+/// A join of some of the leaves.
+#[derive(Clone, Default)]
+struct Partial {
+    first: usize,
+    additions: Vec<Addition>,
+    placed: BTreeSet<usize>,
+    estimate: Estimate,
+}
+
 /// The addition of one leaf.
+#[derive(Clone)]
 struct Addition {
     leaf: usize,
     method: Method,
@@ -106,114 +82,25 @@ fn hash_join(outer: Node, inner: Node, keeps: [bool; 2], mut conditions: Vec<Exp
     outer.join(inner.then(Step::Hash(hash)), keeps, conditions)
 }
 
-/// An outer join need not keep the rows that a later condition rejects for their NULLs.
-fn reduce_outer_join<'e>(node: &mut Node, conditions: impl Iterator<Item = &'e Expr> + Clone) {
-    let Step::Join(join) = &mut node.step else { return };
-    for (keeps, other) in join.keeps.iter_mut().zip(node.inputs.iter().rev()).filter(|(keeps, _)| **keeps) {
-        let nullable = other.defined();
-        let is_null = |part: &Expr| part.as_slot().is_some_and(|slot| nullable.contains(&slot));
-        *keeps = !conditions.clone().any(|condition| rejects_null(condition, &is_null));
-    }
-}
-
 impl Graph {
-    fn add_conditions(&mut self, exprs: Vec<Expr>, on: Option<usize>) {
-        self.conditions.extend(exprs.into_iter().flat_map(Expr::conjuncts).map(|expr| Condition {
-            expr,
-            leaves: BTreeSet::new(),
-            on,
-        }));
+    fn start(&self, first: usize, estimate: Estimate) -> Partial {
+        let estimate = Estimate { cost: estimate.cost + self.leaves[first].distance, ..estimate };
+        Partial { first, additions: vec![], placed: [first].into(), estimate }
     }
 
-    fn add_leaf(&mut self, node: Node, optional: bool) {
-        let defined = node.defined();
-        self.owners.extend(defined.iter().map(|slot| (*slot, self.leaves.len())));
-        self.leaves.push(Leaf { plain: node, defined, optional, ..Leaf::default() });
-    }
-
-    fn flatten(&mut self, mut node: Node) {
-        if !matches!(node.step, Step::Join(_)) || node.filter.iter().any(Expr::is_volatile) {
-            return self.add_leaf(node, false);
-        }
-        self.add_conditions(mem::take(&mut node.filter), None);
-        reduce_outer_join(&mut node, self.conditions.iter().filter(|it| it.on.is_none()).map(|it| &it.expr));
-        let (keeps, on) = match &mut node.step {
-            Step::Join(join) if join.keeps != [true; 2] => (join.keeps, mem::take(&mut join.condition)),
-            _ => return self.add_leaf(node, false),
-        };
-        if keeps == [false; 2] {
-            self.add_conditions(on, None);
-            node.inputs.into_iter().for_each(|input| self.flatten(input));
-        } else {
-            self.flatten(node.inputs.remove(usize::from(keeps[1])));
-            self.add_conditions(on, Some(self.leaves.len()));
-            self.add_leaf(node.inputs.remove(0), true);
-        }
-    }
-
-    fn leaves_of(&self, expr: &Expr) -> BTreeSet<usize> {
-        let mut leaves = BTreeSet::new();
-        expr.visit(&mut |part| leaves.extend(part.as_slot().and_then(|slot| self.owners.get(&slot))));
-        leaves
-    }
-
-    /// From `a.region = b.region` and a condition on `a.region`, derives the same condition on `b.region`.
-    fn derive_regions(&mut self, region: Type) {
-        let mut next = 0;
-        while let Some(source) = self.conditions.get(next).filter(|_| self.conditions.len() < CONDITIONS_MAX) {
-            let derive = |on: Option<usize>, (a, b): (&Expr, &Expr)| {
-                let slot = a.as_slot().filter(|_| a.ty == region)?;
-                let (from, to) = (*self.owners.get(&slot)?, *self.owners.get(&b.as_slot()?)?);
-                // The `ON` of a left join restricts only its right side.
-                let applies = from != to && source.on.is_none_or(|on| on == from) && on.is_none_or(|on| on == to);
-                (applies && source.expr.reads(&|it| it == slot) && is_known_early(&source.expr, Some(slot))).then(
-                    || {
-                        let mut expr = source.expr.clone();
-                        expr.substitute(&[(slot, b.clone())]);
-                        (expr, on)
-                    },
-                )
-            };
-            let all =
-                self.conditions.iter().flat_map(|it| it.expr.equalities().filter_map(|sides| derive(it.on, sides)));
-            for (expr, on) in all.collect::<Vec<_>>() {
-                if !self.conditions.iter().any(|known| known.on == on && known.expr == expr) {
-                    self.add_conditions(vec![expr], on);
-                }
-            }
-            next += 1;
-        }
-    }
-
-    /// Attaches the conditions to their leaves. Returns the volatile ones, which are tested on the complete rows.
-    fn distribute(&mut self) -> Vec<Expr> {
-        let mut last = Vec::new();
-        for Condition { expr, on, .. } in mem::take(&mut self.conditions) {
-            let mut leaves = self.leaves_of(&expr);
-            leaves.extend(on);
-            let only = &mut self.leaves[leaves.first().copied().unwrap_or(0)];
-            if expr.varies() && on.is_none() {
-                last.push(expr);
-            } else if leaves.len() <= 1 && only.optional == on.is_some() && !expr.varies() {
-                only.plain.filter.push(expr);
-            } else {
-                for &leaf in leaves.iter().filter(|leaf| on.is_none_or(|on| on == **leaf)) {
-                    self.leaves[leaf].conditions.push(self.conditions.len());
-                    self.leaves[leaf].after.extend(leaves.iter().filter(|other| on.is_some() && **other != leaf));
-                }
-                self.conditions.push(Condition { expr, leaves, on });
-            }
-        }
-        last
-    }
-
-    fn exprs(&self, conditions: &[usize]) -> impl Iterator<Item = &Expr> {
-        conditions.iter().map(|index| &self.conditions[*index].expr)
-    }
-
-    fn build(mut self, mut tree: Node, additions: Vec<Addition>) -> Node {
-        for Addition { leaf, method, joining, filter, estimate } in additions {
+    fn build(mut self, mut tree: Node, Partial { first, additions, .. }: Partial) -> Node {
+        let rows = Vec::from_iter(additions.iter().map(|addition| addition.estimate.rows));
+        let is_fewest = |own: f64, from: usize| rows[from..].iter().all(|later| own <= *later);
+        let mut costly = mem::take(&mut self.leaves[first].costly);
+        for (at, Addition { leaf, method, joining, filter, estimate }) in additions.into_iter().enumerate() {
             let (mut leaf, conditions) = (mem::take(&mut self.leaves[leaf]), self.exprs(&joining).cloned().collect());
+            if is_fewest(tree.estimate.rows, at) {
+                tree.filter.append(&mut costly);
+            }
+            if method != Method::Loop && is_fewest(leaf.plain.estimate.rows, at) {
+                leaf.plain.filter.append(&mut leaf.costly);
+            }
+            costly.append(&mut leaf.costly);
             tree = match (method, leaf.probed.remove(&joining)) {
                 (Method::Loop, Some(probed)) => tree.join(probed, [leaf.optional, false], vec![]),
                 (Method::Loop, None) => tree.join(leaf.plain, [leaf.optional, false], conditions),
@@ -222,6 +109,7 @@ impl Graph {
             };
             (tree.filter, tree.estimate) = (self.exprs(&filter).cloned().collect(), estimate);
         }
+        tree.filter.append(&mut costly);
         tree
     }
 }
@@ -233,7 +121,7 @@ impl Planner<'_, '_> {
             && join.keeps == [true; 2]
         {
             let on = mem::take(&mut join.condition);
-            return self.full_join(node.inputs, on, conditions, goal);
+            return self.full_join(node.inputs, on, conditions);
         }
         let mut graph = Graph::default();
         graph.add_conditions(conditions, None);
@@ -241,6 +129,7 @@ impl Planner<'_, '_> {
         if let Some(regions) = self.cx.schema.regions() {
             graph.derive_regions(Type::enumeration(regions.enum_type));
         }
+        graph.derive_alternatives();
         let last = graph.distribute();
         for leaf in &mut graph.leaves {
             let sources: Vec<_> = leaf.plain.free().iter().filter_map(|slot| graph.owners.get(slot)).collect();
@@ -255,17 +144,14 @@ impl Planner<'_, '_> {
         Ok(tree)
     }
 
-    fn full_join(&mut self, inputs: Vec<Node>, on: Vec<Expr>, filter: Vec<Expr>, goal: &Goal) -> Result<Node> {
+    fn full_join(&mut self, inputs: Vec<Node>, on: Vec<Expr>, filter: Vec<Expr>) -> Result<Node> {
         let mut sides =
             inputs.into_iter().map(|input| self.choose(input, vec![], &Goal::default())).collect::<Result<Vec<_>>>()?;
         sides.sort_by(|a, b| b.estimate.rows.total_cmp(&a.estimate.rows));
         let (larger, smaller) = (sides.remove(0), sides.remove(0));
         let rows = larger.estimate.rows + smaller.estimate.rows;
-        let estimate = Estimate {
-            rows,
-            cost: larger.estimate.cost + smaller.estimate.cost + rows * HASH_COST,
-            ordered: goal.order.is_empty(),
-        };
+        let estimate =
+            Estimate { rows, cost: larger.estimate.cost + smaller.estimate.cost + rows * HASH_COST, sorted: 0 };
         Ok(Node { filter, estimate, ..hash_join(larger, smaller, [true; 2], on) })
     }
 
@@ -274,64 +160,89 @@ impl Planner<'_, '_> {
         let mut starts: Vec<_> =
             (0..leaves.len()).filter(|leaf| !leaves[*leaf].optional && !leaves[*leaf].lateral).collect();
         starts.sort_by(|a, b| leaves[*a].plain.estimate.rows.total_cmp(&leaves[*b].plain.estimate.rows));
-        let sorted: BTreeSet<_> = goal.order.iter().flat_map(|key| graph.leaves_of(&key.expr)).collect();
-        let streams = starts.iter().copied().find(|leaf| sorted.iter().all(|other| other == leaf));
+        let own_keys = |leaf: &usize| {
+            goal.order.iter().take_while(|key| graph.leaves_of(&key.expr).iter().all(|other| other == leaf)).count()
+        };
+        let streams = starts.iter().rev().map(|leaf| (*leaf, own_keys(leaf))).max_by_key(|(_, keys)| *keys);
+        let streams = streams.filter(|(_, keys)| *keys > 0 || goal.order.is_empty() && goal.limit.is_some());
         starts.truncate((SEARCH_STEPS_MAX / leaves.len()).max(1));
 
-        let (mut first, mut additions, mut best) = (0, Vec::new(), Estimate::default());
-        for start in starts {
-            let estimate = Estimate { ordered: goal.order.is_empty(), ..graph.leaves[start].plain.estimate };
-            let (tried, total) = self.complete(&mut graph, start, estimate, false)?;
-            if additions.is_empty() || total.cost < best.cost {
-                (first, additions, best) = (start, tried, total);
-            }
+        let starts = Vec::from_iter(starts.into_iter().map(|leaf| graph.start(leaf, leaves[leaf].plain.estimate)));
+        let mut plans = starts
+            .iter()
+            .map(|start| self.complete(&mut graph, vec![start.clone()], 1, false))
+            .collect::<Result<Vec<_>>>()?;
+        if graph.leaves.len() > 2
+            && graph.leaves.len() <= WIDE_SEARCH_PLANS
+            && plans.iter().all(|it| it.estimate.cost > WIDE_SEARCH_COST)
+        {
+            plans.push(self.complete(&mut graph, starts, WIDE_SEARCH_PLANS, false)?);
         }
+        let cheapest = plans.into_iter().min_by(|a, b| a.estimate.cost.total_cmp(&b.estimate.cost)).unwrap_or_default();
+        let best = cheapest.estimate;
         // A first leaf in the wanted order saves the sort, and under a limit only a part of it is joined.
-        if let Some(start) = streams.filter(|_| goal.limit.is_some() || !goal.order.is_empty())
+        if let Some((start, keys)) = streams
             && let Some(bound) = graph.leaves[start].bound.as_mut().and_then(|bound| self.duplicate(bound))
         {
-            let fraction = goal.fraction(best.rows);
-            let rows = (graph.leaves[start].plain.estimate.rows * fraction).max(1.0);
-            let node = self.choose(bound, vec![], &Goal { order: goal.order.clone(), limit: Some(rows) })?;
-            let (tried, total) = self.complete(
-                &mut graph,
-                start,
-                Estimate { rows, cost: node.estimate.cost * fraction, ..node.estimate },
-                true,
-            )?;
-            if total.ordered && total.cost < best.cost + if best.ordered { 0.0 } else { best.rows * SORT_COST } {
-                return Ok(graph.build(node, tried));
+            let all_rows = graph.leaves[start].plain.estimate.rows;
+            let limit = Some((all_rows * goal.prefix(keys, best.rows, &self.estimator).fraction(best.rows)).max(1.0));
+            let node = self.choose(bound, vec![], &Goal { order: goal.order[..keys].to_vec(), limit })?;
+            let sorted = node.estimate.sorted;
+            if sorted > 0 || keys == 0 {
+                let fraction = goal.prefix(sorted, best.rows, &self.estimator).fraction(best.rows);
+                let part =
+                    Estimate { rows: (all_rows * fraction).max(1.0), cost: node.estimate.cost * fraction, sorted };
+                let start = graph.start(start, part);
+                let tried = self.complete(&mut graph, vec![start], 1, true)?;
+                if tried.estimate.cost + goal.sort_cost(sorted, tried.estimate.rows)
+                    < best.cost + goal.sort_cost(0, best.rows)
+                {
+                    return Ok(graph.build(node, tried));
+                }
             }
         }
-        let node = mem::take(&mut graph.leaves[first].plain);
-        Ok(graph.build(node, additions))
+        let node = mem::take(&mut graph.leaves[cheapest.first].plain);
+        Ok(graph.build(node, cheapest))
     }
 
-    /// Adds all other leaves to the first, greedily.
+    /// Adds the missing leaves one by one, and keeps the `width` best joins of different leaves after each step.
     fn complete(
         &mut self,
         graph: &mut Graph,
-        first: usize,
-        mut estimate: Estimate,
+        mut plans: Vec<Partial>,
+        width: usize,
         in_order: bool,
-    ) -> Result<(Vec<Addition>, Estimate)> {
-        estimate.cost += graph.leaves[first].distance;
-        let (mut placed, mut additions) = (BTreeSet::from([first]), Vec::new());
+    ) -> Result<Partial> {
         loop {
             self.cx.check_interrupts()?;
-            let mut best: Option<((bool, f64), Addition)> = None;
-            for leaf in 0..graph.leaves.len() {
-                if !placed.contains(&leaf) && graph.leaves[leaf].after.is_subset(&placed) {
-                    let addition = self.addition(graph, leaf, &placed, estimate, in_order)?;
-                    let is_product = addition.joining.is_empty() && !graph.leaves[leaf].lateral;
-                    let rank = (is_product, addition.estimate.cost + addition.estimate.rows * HASH_COST);
-                    best = best.filter(|(other, _)| *other <= rank).or(Some((rank, addition)));
+            let mut candidates = Vec::new();
+            for plan @ Partial { placed, estimate, .. } in &plans {
+                for leaf in 0..graph.leaves.len() {
+                    if !placed.contains(&leaf) && graph.leaves[leaf].after.is_subset(placed) {
+                        let addition = self.addition(graph, leaf, placed, *estimate, in_order)?;
+                        let is_product = addition.joining.is_empty() && !graph.leaves[leaf].lateral;
+                        candidates.push((
+                            is_product,
+                            addition.estimate.cost + addition.estimate.rows * HASH_COST,
+                            plan,
+                            addition,
+                        ));
+                    }
                 }
             }
-            let Some((_, addition)) = best else { return Ok((additions, estimate)) };
-            placed.insert(addition.leaf);
-            estimate = addition.estimate;
-            additions.push(addition);
+            candidates.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+            let mut seen = BTreeSet::new();
+            let extended = candidates.into_iter().map(|(.., plan, addition)| {
+                let mut plan = Partial { estimate: addition.estimate, ..plan.clone() };
+                plan.placed.insert(addition.leaf);
+                plan.additions.push(addition);
+                plan
+            });
+            let longer = Vec::from_iter(extended.filter(|plan| seen.insert(plan.placed.clone())).take(width));
+            if longer.is_empty() {
+                return Ok(plans.swap_remove(0));
+            }
+            plans = longer;
         }
     }
 
@@ -379,10 +290,9 @@ impl Planner<'_, '_> {
         ];
         let (method, _, cost) =
             methods.into_iter().filter(|method| method.1).min_by(|a, b| a.2.total_cmp(&b.2)).unwrap_or(methods[0]);
-        // The conditions of a join are mostly the columns of one key, and so far from independent.
-        let share = graph.exprs(&joining).map(|condition| self.selectivity([condition])).fold(1.0, f64::min);
+        let share = graph.selectivity(&joining, &self.estimator);
         let matches = (inner.rows * share).max(if leaf.optional { 1.0 } else { 0.0 });
-        let rows = (outer.rows * matches * self.selectivity(graph.exprs(&filter))).clamp(1.0, 1e30);
+        let rows = (outer.rows * matches * self.estimator.selectivity(graph.exprs(&filter))).clamp(1.0, 1e30);
         Ok(Addition {
             leaf: index,
             method,

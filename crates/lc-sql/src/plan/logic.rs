@@ -66,8 +66,39 @@ fn normalize(expr: &mut Expr) {
                 .flat_map(|arg| if arg.op == expr.op { arg.args } else { vec![arg] });
             let terms = terms.filter(|term| !matches!(term.op, Op::Constant(Value::Bool(_)))).collect();
             *expr = Expr::connect(expr.op.clone(), terms);
+            factor_out(expr);
         }
         _ => {}
+    }
+}
+
+/// Turns `(a AND b) OR (a AND c)` into `a AND (b OR c)`, so that an index or a hash join can use `a`.
+fn factor_out(expr: &mut Expr) {
+    let (Op::Or, [first, others @ ..]) = (&expr.op, &expr.args[..]) else { return };
+    let is_common = |term: &&Expr| others.iter().all(|other| other.terms().contains(term)) && !term.is_volatile();
+    let mut common = Vec::from_iter(first.terms().iter().filter(is_common).cloned());
+    if common.is_empty() {
+        return;
+    }
+    let rest =
+        |alternative: &Expr| Vec::from_iter(alternative.terms().iter().filter(|term| !common.contains(term)).cloned());
+    let rests = Vec::from_iter(expr.args.iter().map(rest));
+    if !rests.iter().any(Vec::is_empty) {
+        common.push(Expr::connect(Op::Or, rests.into_iter().map(|terms| Expr::connect(Op::And, terms)).collect()));
+    }
+    *expr = Expr::connect(Op::And, common);
+}
+
+/// The strongest condition that follows from `condition` and consists of its parts that pass the test.
+pub(super) fn weakened(condition: &Expr, test: &dyn Fn(&Expr) -> bool) -> Option<Expr> {
+    let parts = condition.args.iter().map(|part| weakened(part, test));
+    match condition.op {
+        _ if test(condition) => Some(condition.clone()),
+        Op::Or => Some(Expr::connect(Op::Or, parts.collect::<Option<_>>()?)),
+        Op::And => Some(Vec::from_iter(parts.flatten()))
+            .filter(|terms| !terms.is_empty())
+            .map(|terms| Expr::connect(Op::And, terms)),
+        _ => None,
     }
 }
 

@@ -30,8 +30,8 @@ pub(crate) struct Estimate {
     pub rows: f64,
     /// The unit is one row of a sequential scan.
     pub cost: f64,
-    /// The rows are certain to have the order that the parent asked for.
-    pub ordered: bool,
+    /// The rows are certain to be in the order of this many of the keys that the parent asked for.
+    pub sorted: usize,
 }
 
 #[derive(Clone, Default)]
@@ -100,9 +100,13 @@ pub(crate) struct IndexPath {
     pub equal: Vec<Probe>,
     pub low: Bound<Expr>,
     pub high: Bound<Expr>,
+    /// The next key is not NULL, even without bounds.
+    pub skips_nulls: bool,
     /// A `LIKE` or `~` pattern in place of the bounds.
     pub pattern: Option<(PatternKind, Expr)>,
     pub backward: bool,
+    /// The positions of the first keys' columns, if no other column is needed. Then no row is fetched.
+    pub covering: Option<Vec<usize>>,
     /// The conditions that the path implements, for `EXPLAIN`.
     pub conditions: Vec<Expr>,
 }
@@ -167,6 +171,8 @@ pub(crate) struct Aggregate {
     pub calls: Vec<(Slot, AggregateCall)>,
     /// The slot for the number of a row's grouping set, and each set's positions in `keys`.
     pub sets: Option<(Slot, Vec<Vec<usize>>)>,
+    /// Keys by which the input is sorted. The groups so far are complete when one of them changes.
+    pub presorted: Vec<Expr>,
 }
 
 #[derive(Clone, PartialEq)]
@@ -244,6 +250,8 @@ pub(crate) struct SortKey {
 #[derive(Clone)]
 pub(crate) struct Sort {
     pub keys: Vec<SortKey>,
+    /// The input is sorted by this many of the keys.
+    pub presorted: usize,
     /// If not empty, their sum is the most rows that will be read.
     pub top: Vec<Expr>,
     pub saved: Vec<Slot>,
@@ -267,6 +275,8 @@ pub(crate) struct Combine {
     pub sources: Vec<Vec<Expr>>,
     /// For a recursive union, its subplan and the slot that counts its rounds.
     pub recursion: Option<(usize, Slot)>,
+    /// If not empty, the inputs of a `UNION ALL` have this order, and are merged.
+    pub order: Vec<SortKey>,
 }
 
 #[derive(Clone)]

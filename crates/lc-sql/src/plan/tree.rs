@@ -17,6 +17,16 @@ impl Scan {
     pub fn row_id(&self) -> Slot {
         self.first + self.table.columns.len()
     }
+
+    /// The positions of the columns of an index's first keys, if they include all that are needed.
+    pub fn covering(&self, index: usize) -> Option<Vec<usize>> {
+        let columns = self.table.indexes[index].keys.iter().map_while(|key| key.stored_column());
+        let mut positions = Vec::from_iter(columns.map(|column| self.table.position(column)));
+        positions.truncate(positions.iter().rposition(|position| self.needed[*position]).map_or(0, |last| last + 1));
+        (0..self.needed.len())
+            .all(|position| !self.needed[position] || positions.contains(&position))
+            .then_some(positions)
+    }
 }
 
 impl Probe {
@@ -35,6 +45,13 @@ impl AggregateCall {
     /// The expressions that are evaluated for each input row.
     pub fn exprs(&mut self) -> impl Iterator<Item = &mut Expr> {
         self.args.iter_mut().chain(sort_exprs(&mut self.order)).chain(&mut self.filter)
+    }
+}
+
+impl Combine {
+    /// The columns, as one input computes them.
+    pub fn definitions(&self, input: usize) -> Vec<(Slot, Expr)> {
+        self.slots.iter().copied().zip(self.sources[input].iter().cloned()).collect()
     }
 }
 
@@ -66,8 +83,9 @@ impl Step {
         let mut all = Vec::new();
         match self {
             Step::Unit | Step::Lock(_) => {}
-            Step::Values { rows, .. } | Step::Combine(Combine { sources: rows, .. }) => {
-                all.extend(rows.iter_mut().flatten())
+            Step::Values { rows, .. } => all.extend(rows.iter_mut().flatten()),
+            Step::Combine(Combine { sources, order, .. }) => {
+                all.extend(sources.iter_mut().flatten().chain(sort_exprs(order)))
             }
             Step::Scan(scan) => {
                 all.extend(scan.regions.iter_mut().chain(&mut scan.policy));
@@ -92,6 +110,7 @@ impl Step {
             Step::Hash(hash) => all.extend(hash.keys.iter_mut().chain(&mut hash.probes)),
             Step::Aggregate(aggregate) => {
                 all.extend(assigned(&mut aggregate.keys).chain(assigned(&mut aggregate.dependents)));
+                all.extend(&mut aggregate.presorted);
                 for (_, AggregateCall { args, direct, order, filter, .. }) in &mut aggregate.calls {
                     all.extend(args.iter_mut().chain(direct).chain(sort_exprs(order)).chain(filter));
                 }
@@ -164,15 +183,19 @@ impl Node {
     }
 
     pub fn sort(self, keys: Vec<SortKey>) -> Node {
-        if keys.is_empty() { self } else { self.then(Step::Sort(Sort { keys, top: vec![], saved: vec![] })) }
+        if keys.is_empty() {
+            self
+        } else {
+            self.then(Step::Sort(Sort { keys, presorted: 0, top: vec![], saved: vec![] }))
+        }
     }
 
     pub fn limit(self, count: i64) -> Node {
-        self.then(Step::Limit(Box::new(Limit {
-            count: Some(Expr::constant(count, Type::INT8)),
-            offset: None,
-            ties: vec![],
-        })))
+        self.limit_to(Expr::constant(count, Type::INT8))
+    }
+
+    pub fn limit_to(self, count: Expr) -> Node {
+        self.then(Step::Limit(Box::new(Limit { count: Some(count), offset: None, ties: vec![] })))
     }
 
     pub fn join(self, inner: Node, keeps: [bool; 2], condition: Vec<Expr>) -> Node {

@@ -75,8 +75,9 @@ impl FeedTable {
     pub fn to_json(&self, stored: &[u8], only_key: bool) -> Result<String> {
         let columns = || self.table.columns.iter().filter(|column| !only_key || self.is_key(column.id));
         let wanted: Vec<_> = columns().map(|column| u32::from(column.id)).zip(0..).collect();
-        let mut row: Vec<_> = columns().map(|column| column.missing.clone()).collect();
-        decode_row(stored, &wanted, &mut row)?;
+        let missing: Vec<_> = columns().map(|column| column.missing.clone()).collect();
+        let mut row = missing.clone();
+        decode_row(stored, &wanted, &mut row, &|at| missing[at].clone())?;
         let mut text = String::from("{");
         for (at, (column, value)) in columns().zip(&row).enumerate() {
             text.extend([if at > 0 { "," } else { "" }, &json!(column.name).to_string(), ":"]);

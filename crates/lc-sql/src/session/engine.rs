@@ -55,17 +55,24 @@ impl Engine {
     }
 }
 
-/// One database on one node: its locks, counters and decoded schema.
+/// One database on one node: its locks, counters, decoded schema and statistics.
 pub struct Database {
     pub(crate) name: String,
     pub(crate) oid: u32,
     pub(crate) txn: Arc<lc_sql_txn::Database>,
     pub(crate) schemas: Arc<SchemaCache>,
+    pub(crate) statistics: crate::statistics::StatisticsCache,
 }
 
 impl Database {
     /// A database that was dropped and created again needs a new instance.
     pub fn new(name: &str, oid: u32) -> Database {
-        Database { name: name.to_owned(), oid, txn: Arc::new(lc_sql_txn::Database::new()), schemas: Arc::default() }
+        Database {
+            name: name.to_owned(),
+            oid,
+            txn: Arc::new(lc_sql_txn::Database::new()),
+            schemas: Arc::default(),
+            statistics: Default::default(),
+        }
     }
 }

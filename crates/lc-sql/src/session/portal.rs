@@ -155,12 +155,12 @@ impl Session {
         self.enter_statement(&parsed)?;
         let portal = if parsed.has_plan() {
             let (Planned { plan, columns, .. }, scope) = self.with_read_locks(|it| it.current_plan(statement))?;
-            let cx = scope.context(&self.txn, &mut self.state);
+            let mut cx = scope.context(&self.txn, &mut self.state);
             let values = values.iter().zip(&plan.parameters).enumerate();
             let values = values
                 .map(|(at, (bytes, ty))| decode(&cx, bytes.as_deref(), *ty, formats.is_binary(at)))
-                .collect::<Result<_>>()?;
-            Portal::new(parsed, columns, Stage::Bound(plan, values, Scope::of(cx)))
+                .collect::<Result<Vec<_>>>()?;
+            Portal::new(parsed, columns, Stage::Bound(plan.for_values(&mut cx, &values)?, values, Scope::of(cx)))
         } else {
             self.bind_without_plan(parsed)?
         };
@@ -186,8 +186,8 @@ impl Session {
         let evaluate = |(argument, ty): (&Expr, &Type)| {
             RowExpr::bind(&mut cx, argument, None, Clause::Argument, Some((*ty, -1)))?.eval(&mut cx, &[])
         };
-        let values = arguments.iter().zip(&plan.parameters).map(evaluate).collect::<Result<_>>()?;
-        Ok((columns, Stage::Bound(plan, values, Scope::of(cx))))
+        let values = arguments.iter().zip(&plan.parameters).map(evaluate).collect::<Result<Vec<_>>>()?;
+        Ok((columns, Stage::Bound(plan.for_values(&mut cx, &values)?, values, Scope::of(cx))))
     }
 
     pub(super) fn add_portal(&mut self, name: &str, mut portal: Portal) -> Result<()> {

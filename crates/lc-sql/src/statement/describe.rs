@@ -218,18 +218,23 @@ impl<'a> Describer<'a, '_> {
             Step::Hash(hash) => Entry::new(if hash.keys.is_empty() { "Materialize" } else { "Hash" }),
             Step::Aggregate(aggregate) if aggregate.keys.is_empty() => Entry::new("Aggregate"),
             Step::Aggregate(aggregate) => {
-                let entry = Entry { title: "HashAggregate".to_owned(), ..Entry::new("Aggregate") };
+                let title = if aggregate.presorted.is_empty() { "HashAggregate" } else { "GroupAggregate" };
+                let entry = Entry { title: title.to_owned(), ..Entry::new("Aggregate") };
                 entry.with("Group Key", self.list(aggregate.keys.iter().map(|(_, key)| key)))
             }
             Step::Window(_) => Entry::new("WindowAgg"),
             Step::Sort(sort) => {
-                let entry =
-                    Entry::new("Sort").with("Sort Key", sort.keys.iter().map(|key| self.sort_key(key)).collect());
+                let entry = Entry::new(if sort.presorted > 0 { "Incremental Sort" } else { "Sort" })
+                    .with("Sort Key", sort.keys.iter().map(|key| self.sort_key(key)).collect())
+                    .with("Presorted Key", self.list(sort.keys[..sort.presorted].iter().map(|key| &key.expr)));
                 entry.with("Sort Method", sort.top.iter().take(1).map(|_| "top-N".to_owned()).collect())
             }
             Step::Distinct(keys) => Entry::new("Unique").with("Group Key", self.list(keys)),
             Step::Limit(_) => Entry::new("Limit"),
             Step::Combine(Combine { recursion: Some(_), .. }) => Entry::new("Recursive Union"),
+            Step::Combine(Combine { order, .. }) if !order.is_empty() => {
+                Entry::new("Merge Append").with("Sort Key", order.iter().map(|key| self.sort_key(key)).collect())
+            }
             Step::Combine(Combine { op: SetOperator::Union, all: true, .. }) => Entry::new("Append"),
             Step::Combine(Combine { op, all, .. }) => {
                 Entry { title: format!("HashSetOp {op:?}{}", if *all { " All" } else { "" }), ..Entry::new("SetOp") }
@@ -253,7 +258,11 @@ impl<'a> Describer<'a, '_> {
     fn scan(&mut self, scan: &Scan) -> Entry<'a> {
         let mut paths = Vec::new();
         for path in &scan.paths {
-            let (mut entry, name) = (Entry::new("Index Scan"), &scan.table.indexes[path.index].name);
+            let is_covered = path.covering.is_some();
+            let (mut entry, name) = (
+                Entry::new(if is_covered { "Index Only Scan" } else { "Index Scan" }),
+                &scan.table.indexes[path.index].name,
+            );
             entry.title += &format!("{} using {name}", if path.backward { " Backward" } else { "" });
             entry.identity.extend([
                 ("Index Name", name.clone()),
@@ -336,7 +345,9 @@ impl<'a> Describer<'a, '_> {
             Op::Stored(stored) => call(&stored.function.name),
             Op::Transition(is_new) => if *is_new { "NEW TABLE" } else { "OLD TABLE" }.to_owned(),
             Op::Compare(comparison) => infix(symbol(*comparison)),
-            Op::Cast { .. } | Op::JsonRecord(_) => format!("({})::{}", args[0], expr.ty.display(self.m.cx)),
+            Op::Cast { .. } | Op::SourceBound { .. } | Op::JsonRecord(_) => {
+                format!("({})::{}", args[0], expr.ty.display(self.m.cx))
+            }
             Op::Typmod { .. } => format!("({})::{}", args[0], expr.ty.format(expr.typmod)),
             Op::And => infix("AND"),
             Op::Or => infix("OR"),

@@ -10,8 +10,11 @@ const SAMPLED_ROWS: u64 = 100;
 
 /// The maps of a table's rows, or of one of its indexes.
 fn readable_maps(cx: &Context, table: &Table, storage: StorageId) -> impl Iterator<Item = StorageId> {
-    let is_readable = |partition: &Partition| cx.txn.place(*partition).is_ok_and(|place| place.is_readable);
-    table.partitions.iter().filter(is_readable).map(move |partition| storage.in_partition(partition))
+    readable_partitions(cx, table).map(move |partition| storage.in_partition(partition))
+}
+
+pub(super) fn readable_partitions(cx: &Context, table: &Table) -> impl Iterator<Item = Partition> {
+    table.partitions.iter().filter(|partition| cx.txn.place(*partition).is_ok_and(|place| place.is_readable))
 }
 
 pub(super) fn row_count(cx: &Context, table: &Table) -> Result<i64> {

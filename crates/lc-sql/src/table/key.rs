@@ -3,12 +3,12 @@
 use std::ops::Bound;
 
 use lc_sql_txn::{KeyRange, after_prefix};
-use lc_sql_types::{KeyOrder, Result, Value, encode_key, error};
+use lc_sql_types::{KeyOrder, Result, Value, can_decode_key, decode_key, encode_key, error};
 
 use super::RowId;
 use super::rules::IndexRules;
 use crate::context::Context;
-use crate::schema::{Index, IndexKey};
+use crate::schema::{ColumnId, Index, IndexKey};
 
 /// The encodings of all values except NULL start with a byte in this range.
 const NOT_NULL: std::ops::Range<u8> = 0x01..0xFE;
@@ -69,11 +69,11 @@ pub(super) fn encode_prefix<'a>(index: &Index, values: impl IntoIterator<Item = 
     }
 }
 
-/// The entries whose first keys are not distinct from `equal`, and whose next key lies between two values.
-pub(crate) fn index_range(index: &Index, equal: &[Value], low: Bound<&Value>, high: Bound<&Value>) -> KeyRange {
+/// The entries whose first keys are not distinct from `equal`, and whose next key lies within the bounds, if there are any.
+pub(crate) fn index_range(index: &Index, equal: &[Value], bounds: Option<[Bound<&Value>; 2]>) -> KeyRange {
     let mut prefix = Vec::new();
     encode_prefix(index, equal, &mut prefix);
-    let Some(key) = index.keys.get(equal.len()).filter(|_| (low, high) != (Bound::Unbounded, Bound::Unbounded)) else {
+    let Some((key, [low, high])) = index.keys.get(equal.len()).zip(bounds) else {
         return KeyRange::prefix(&prefix);
     };
     let before = |value| {
@@ -97,7 +97,23 @@ pub(crate) fn index_range(index: &Index, equal: &[Value], low: Bound<&Value>, hi
     KeyRange { end: Some(if end < start { start.clone() } else { end }), start }
 }
 
+impl IndexKey {
+    /// The column whose values an entry holds completely.
+    pub fn stored_column(&self) -> Option<ColumnId> {
+        self.column().filter(|_| can_decode_key(self.ty) && !self.order.is_linguistic())
+    }
+}
+
+/// Sets the places of `row` to the first values of an entry.
+pub(super) fn decode_entry(index: &Index, mut entry: &[u8], places: &[usize], row: &mut [Value]) -> Result<()> {
+    for (key, place) in index.keys.iter().zip(places) {
+        row[*place] = decode_key(&mut entry, key.ty, key.descending)
+            .ok_or_else(|| error!(INDEX_CORRUPTED, "an entry of index \"{}\" is corrupt", index.name))?;
+    }
+    Ok(())
+}
+
 /// Decodes the key of a row, or the value of an index entry.
-pub(super) fn row_id(bytes: &[u8]) -> Result<RowId> {
+pub(crate) fn row_id(bytes: &[u8]) -> Result<RowId> {
     bytes.try_into().map(RowId::from_be_bytes).map_err(|_| error!(DATA_CORRUPTED, "a stored row id is corrupt"))
 }

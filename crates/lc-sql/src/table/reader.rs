@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_sql_txn::{Direction, KeyRange, Partition, Partitions, Scan, Snapshot, StorageId, StoredMaps, Transaction};
 use lc_sql_types::{Result, Value, bail, decode_row};
 
-use super::key::{encode_prefix, row_id};
+use super::key::{decode_entry, encode_prefix, row_id};
 use super::unique::find_entry;
 use super::{RowId, row_storage};
 use crate::schema::{Index, Table};
@@ -45,7 +45,7 @@ struct Head {
 }
 
 impl Merge {
-    fn next(&mut self, txn: &Transaction) -> Result<Option<RowId>> {
+    fn next(&mut self, txn: &Transaction) -> Result<Option<(&[u8], RowId)>> {
         for head in self.heads.iter_mut().filter(|head| head.id.is_none()) {
             if let Some((key, id)) = head.scan.next(txn)? {
                 key.clone_into(&mut head.key);
@@ -57,7 +57,7 @@ impl Merge {
             Direction::Forward => self.heads.iter_mut().min_by(|a, b| a.key.cmp(&b.key)),
             Direction::Backward => self.heads.iter_mut().max_by(|a, b| a.key.cmp(&b.key)),
         };
-        Ok(first.and_then(|head| head.id.take()))
+        Ok(first.and_then(|head| Some((&head.key[..], head.id.take()?))))
     }
 }
 
@@ -121,26 +121,39 @@ impl Reader {
 
     /// Sets the needed columns of `row` to those of the next row.
     pub fn next(&mut self, txn: &Transaction, row: &mut [Value]) -> Result<Option<RowId>> {
-        let id = match &mut self.source {
+        self.next_through(txn, row, None)
+    }
+
+    /// Like [`Reader::next`]. If the first keys of the index have all needed columns, `covering` has their positions.
+    #[inline]
+    pub fn next_through(
+        &mut self,
+        txn: &Transaction,
+        row: &mut [Value],
+        covering: Option<(&Index, &[usize])>,
+    ) -> Result<Option<RowId>> {
+        let entry = match &mut self.source {
             Source::Finished => None,
             Source::Rows(scan, rest) => {
                 let Some((key, stored)) = scan.next(txn)? else {
                     let rest = *rest;
                     self.scan_rows(rest);
-                    return self.next(txn, row);
+                    return self.next_through(txn, row, covering);
                 };
                 decode(&self.table, stored, &self.wanted, row)?;
                 return row_id(key).map(Some);
             }
-            Source::Entries(scan) => scan.next(txn)?.map(|(_, id)| row_id(id)).transpose()?,
+            Source::Entries(scan) => scan.next(txn)?.map(|(key, id)| row_id(id).map(|id| (key, id))).transpose()?,
             Source::Merged(merge) => merge.next(txn)?,
             &mut Source::Entry(index) => {
                 self.source = Source::Finished;
-                find_entry(txn, &self.snapshot, index, self.partitions, &self.key)?
+                find_entry(txn, &self.snapshot, index, self.partitions, &self.key)?.map(|id| (&self.key[..], id))
             }
         };
-        let Some(id) = id else { return Ok(None) };
-        if !self.wanted.is_empty() {
+        let Some((entry, id)) = entry else { return Ok(None) };
+        if let Some((index, places)) = covering {
+            decode_entry(index, entry, places, row)?;
+        } else if !self.wanted.is_empty() {
             let Some(stored) = txn.get(&self.snapshot, row_storage(&self.table, id), &id.to_be_bytes())? else {
                 bail!(INDEX_CORRUPTED, "an index of table \"{}\" refers to a missing row", self.table.name);
             };
@@ -164,10 +177,13 @@ pub(crate) fn likely_partition(
 
 /// Reads a complete row.
 pub(crate) fn fetch(txn: &Transaction, snapshot: &Snapshot, table: &Table, id: RowId) -> Result<Option<Vec<Value>>> {
-    let Some(stored) = txn.get(snapshot, row_storage(table, id), &id.to_be_bytes())? else { return Ok(None) };
+    let stored = txn.get(snapshot, row_storage(table, id), &id.to_be_bytes())?;
+    stored.map(|stored| decode_complete(table, &stored)).transpose()
+}
+
+pub(crate) fn decode_complete(table: &Table, stored: &[u8]) -> Result<Vec<Value>> {
     let mut row = vec![Value::Null; table.columns.len()];
-    decode(table, &stored, &all_columns(table).collect::<Vec<_>>(), &mut row)?;
-    Ok(Some(row))
+    decode(table, stored, &all_columns(table).collect::<Vec<_>>(), &mut row).map(|()| row)
 }
 
 /// Visits the complete rows that a backup has in some partitions.
@@ -191,8 +207,5 @@ fn all_columns(table: &Table) -> impl Iterator<Item = (u32, usize)> {
 }
 
 fn decode(table: &Table, stored: &[u8], wanted: &[(u32, usize)], row: &mut [Value]) -> Result<()> {
-    for &(_, position) in wanted {
-        row[position] = table.columns[position].missing.clone();
-    }
-    decode_row(stored, wanted, row)
+    decode_row(stored, wanted, row, &|position| table.columns[position].missing.clone())
 }

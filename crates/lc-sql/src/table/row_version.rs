@@ -37,7 +37,7 @@ pub(crate) fn row_version(
     let latest = if is_latest { read(&newest)? } else { None };
     let mut version = [mixed(id, table.0)];
     if let Some(row) = latest.map_or_else(|| read(snapshot), |row| Ok(Some(row)))? {
-        decode_row(&row, &[(COLUMN, 0)], &mut version)?;
+        decode_row(&row, &[(COLUMN, 0)], &mut version, &|_| mixed(id, table.0))?;
     }
     Ok(std::mem::take(&mut version[0]))
 }

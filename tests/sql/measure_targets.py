@@ -114,7 +114,7 @@ def test_pgbench(servers, script):
         assert "failed transactions: 0 " in output
         return float(re.search(r"tps = ([\d.]+)", output)[1])
 
-    servers.report(f"pgbench {script}, transactions a second", servers.each(rate), "at least 1")
+    servers.report(f"pgbench {script}, transactions a second", servers.each(rate), "at least 1.2")
 
 
 def test_copy_and_index(servers, tmp_path):

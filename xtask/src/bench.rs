@@ -24,8 +24,16 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let plan = Plan::parse(arguments)?;
     // Only an optimised build is worth measuring.
     workspace::build_as(&std::env::var(workspace::PROFILE_VARIABLE).unwrap_or_else(|_| "release".to_owned()));
-    cargo::build(if plan.binary.is_some() { &["lc-bench"] } else { &["lightcone", "lc-bench"] })?;
+    let is_sql = plan.only == Some(Part::Sql);
+    let wanted = [plan.binary.is_none().then_some("lightcone"), (!is_sql).then_some("lc-bench")];
+    let wanted = Vec::from_iter(wanted.into_iter().flatten());
+    if !wanted.is_empty() {
+        cargo::build(&wanted)?;
+    }
     plan.binary.clone().into_iter().for_each(programs::use_server);
+    if is_sql {
+        return crate::suites::measure("sql", "measure_tpc.py");
+    }
     let rows = measure(&plan)?;
     let markdown = table::markdown(&rows, &plan);
     println!("\n{markdown}");

@@ -87,7 +87,8 @@ const COMMANDS: &[Task] = &[
     ("docs", "run the marked command blocks of README.md and docs/", runnable_docs::run),
     (
         "bench",
-        "benchmark against Redis; --short for a quick run, --only throughput or instructions, --binary FILE measures a built program, \
+        "benchmark against Redis; --short for a quick run, --only throughput, instructions or sql (TPC-H and TPC-C against PostgreSQL), \
+         --binary FILE measures a built program, \
          --write updates docs/reference/benchmarks.md",
         bench::run,
     ),

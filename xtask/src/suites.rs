@@ -184,6 +184,15 @@ pub fn jobs(name: &str, form: Form, needs_assertions: bool) -> Result<Vec<Job>, 
     runs(form).into_iter().map(job).collect()
 }
 
+/// Runs a file of measurements in a suite's folder, and shows its output.
+pub fn measure(name: &str, file: &str) -> Result<(), Failure> {
+    let suite = named(name).ok_or_else(|| Failure::new(format!("there is no suite {name}")))?;
+    let (data, arguments) = (data_folder(name), ["-s".to_owned()]);
+    let mut command = suite.command(&programs::server(), &data, &arguments)?;
+    pytest::select(&mut command, &suite.folder().join(file), &data)?;
+    process::run(&mut command)
+}
+
 const fn suite(name: &'static str, usage: &'static str) -> Suite {
     Suite { name, usage, runs: None, needs_release_build: false, prepare: |_, _| Ok(()) }
 }

@@ -35,6 +35,8 @@ pub struct Plan {
 pub enum Part {
     Throughput,
     Instructions,
+    /// TPC-H and TPC-C beside PostgreSQL. They are no part of the table.
+    Sql,
 }
 
 impl Plan {
@@ -49,7 +51,8 @@ impl Plan {
                 "--only" => match words.next().map(String::as_str) {
                     Some("throughput") => plan.only = Some(Part::Throughput),
                     Some("instructions") => plan.only = Some(Part::Instructions),
-                    _ => return Err(Failure::new("--only needs `throughput` or `instructions`")),
+                    Some("sql") => plan.only = Some(Part::Sql),
+                    _ => return Err(Failure::new("--only needs `throughput`, `instructions` or `sql`")),
                 },
                 "--binary" => {
                     let file = words.next().and_then(|file| std::fs::canonicalize(file).ok());

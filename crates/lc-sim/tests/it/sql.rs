@@ -2,9 +2,12 @@
 
 use lc_sim::{FailoverOptions, FailoverReport, FailoverScenario, SqlBug};
 
+fn options() -> FailoverOptions {
+    FailoverOptions { regions: Some(3), nodes_per_region: Some(1), ..FailoverOptions::default() }
+}
+
 fn run(seed: u64, bug: Option<SqlBug>) -> FailoverReport {
-    let options = FailoverOptions { regions: Some(3), nodes_per_region: Some(1), ..FailoverOptions::default() };
-    FailoverScenario::run_sql(seed, options, bug)
+    FailoverScenario::run_sql(seed, options(), bug)
 }
 
 fn assert_found(bug: SqlBug, checker: &str) {
@@ -14,8 +17,10 @@ fn assert_found(bug: SqlBug, checker: &str) {
 
 #[test]
 fn one_seed_gives_one_run() {
-    let [first, second] = [run(2, None), run(2, None)];
-    assert!(first.violations.is_empty() && first.spanning > 0 && first.audits > 0, "{first:?}");
+    let [first, second] =
+        [(); 2].map(|()| FailoverScenario::run_sql(2, FailoverOptions { keep_trace: true, ..options() }, None));
+    assert!(first.violations.is_empty() && first.spanning > 0 && first.audits > 0, "{:?}", first.violations);
+    assert_eq!(first.trace.lines().zip(second.trace.lines()).find(|(a, b)| a != b), None);
     assert_eq!(first.trace_hash, second.trace_hash);
 }
 

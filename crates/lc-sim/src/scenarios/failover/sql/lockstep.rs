@@ -42,7 +42,8 @@ pub(super) fn run<'a>(
             let (is_unparked, is_client_gone) = Default::default();
             let fiber = Arc::new(Fiber { world, yields, resumes, spawns, is_unparked, is_client_gone, deadline });
             let thread = Builder::new().name("sql-session".to_owned()).stack_size(lc_sql::STACK_BYTES);
-            thread.spawn_scoped(scope, move || job(fiber)).expect("the system can start a thread");
+            // The next thread resumes when the fiber is dropped, so the fiber must outlive the whole job.
+            thread.spawn_scoped(scope, move || job(fiber.clone())).expect("the system can start a thread");
             yielded.recv().ok().map(|condition| (condition, resume, yielded))
         };
         let mut waiting: Vec<_> = (0..count).filter_map(|number| start(Box::new(move |it| body(number, it)))).collect();

@@ -54,7 +54,7 @@ impl KeyClass {
     /// The class of a [stored key](crate::stored_key).
     #[inline]
     pub fn of(key: &[u8]) -> KeyClass {
-        if key.contains(&0) { KeyClass::of_binary(key) } else { KeyClass::of_text(key) }
+        if key.last() == Some(&0) || key.contains(&0) { KeyClass::of_binary(key) } else { KeyClass::of_text(key) }
     }
 
     /// The class of a key without a zero byte.

@@ -62,9 +62,7 @@ impl SqlKey {
         let parsed = match &start[colon + 1..] {
             b"" => SqlKey::Database,
             b"u" => SqlKey::Unpublished,
-            digits => SqlKey::Map(digits.iter().try_fold(0, |number: u64, digit| {
-                number.checked_mul(10)?.checked_add(char::from(*digit).to_digit(10)?.into())
-            })?),
+            digits => SqlKey::Map(str::from_utf8(digits).ok()?.parse().ok()?),
         };
         Some((&start[..colon], parsed))
     }

@@ -101,6 +101,7 @@ pub struct Tables {
     global_copies: Arc<Table>,
     has_write_rules: bool,
     has_caches: bool,
+    has_homes: bool,
     plain: bool,
     restricted: Vec<Arc<Table>>,
     /// The catalogue's version at which any placement changed last.
@@ -177,6 +178,7 @@ impl Tables {
         let global_copies = Arc::new(Table { name: GLOBAL_COPIES_TABLE.to_owned(), ..Table::clone(&default) });
         let has_caches = tables.iter().any(|table| table.policy.cache != crate::Cache::Off);
         let has_write_rules = tables.iter().any(Table::has_write_rules);
+        let has_homes = tables.iter().any(|table| table.policy.writers != Writers::Any);
         let (mut declared, mut partitions) = (ByName::default(), HashMap::<String, ByName, RandomState>::default());
         for table in tables.into_iter().map(Arc::new) {
             if let Some((parent, segment)) = table.name.split_once(':') {
@@ -204,6 +206,7 @@ impl Tables {
             global_copies,
             has_write_rules,
             has_caches,
+            has_homes,
             placed,
             preparing,
             draining: None,
@@ -316,10 +319,14 @@ impl Tables {
     /// # Errors
     /// The key has no home.
     pub fn primary(&self, key: &[u8]) -> Result<Primary<'_>, NoHome> {
-        let (table, key) = (self.of_key(key), without_mark(key));
+        let table = self.of_key(key);
+        if table.policy.writers == Writers::Any && !self.is_any_changing() {
+            return Ok(Primary::Anybody);
+        }
+        let key = without_mark(key);
         if self.splits.pause.is_some()
             || self.slot_moves.is_frozen(key)
-            || !KeyClass::test(key, KeyClass::is_global) && self.is_changing(key, &table.name)
+            || self.is_changing(key, &table.name) && !is_global_copy(key)
         {
             return Ok(Primary::Changing);
         }
@@ -327,19 +334,25 @@ impl Tables {
         if KeyClass::test(key, KeyClass::is_table_state) {
             return Ok(Primary::Anybody);
         }
-        let named = home.of_key(key).map(|name| String::from_utf8_lossy(name).into_owned());
+        let named = home.of_key(key).map(String::from_utf8_lossy);
+        let no_home = |right, awaited| NoHome {
+            table: table.name.clone(),
+            named: named.as_deref().map(str::to_owned),
+            right,
+            awaited,
+        };
         if let Some(awaited) = self.homes.waiting.get(&table.name) {
-            return Err(NoHome { table: table.name.clone(), named, right: Vec::new(), awaited: Some(awaited.clone()) });
+            return Err(no_home(Vec::new(), Some(awaited.clone())));
         }
         let heirs = self.homes.heirs.get(&table.name);
-        let region = named.as_ref().map(|name| heirs.and_then(|heirs| heirs.get(name)).unwrap_or(name));
+        let region = named.as_deref().map(|name| heirs.and_then(|heirs| heirs.get(name)).map_or(name, String::as_str));
         let primary = region.and_then(|region| self.homes.node_in(&table.name, region));
         match primary.filter(|(region, _)| table.is_held_in(region)) {
             Some((_, node)) if self.homes.is_handing_over(node, &table.name) => Ok(Primary::Changing),
             Some((region, node)) => Ok(Primary::Node(node, region)),
             None => {
                 let right = self.homes.nodes.keys().filter(|region| table.is_held_in(region)).cloned().collect();
-                Err(NoHome { table: table.name.clone(), named, right, awaited: None })
+                Err(no_home(right, None))
             }
         }
     }
@@ -367,10 +380,14 @@ impl Tables {
 
     /// Whether any table has homes, or is getting or losing them.
     pub fn has_primaries(&self) -> bool {
-        let homed = |table: &&Arc<Table>| table.policy.writers != Writers::Any;
-        let changing = self.preparing.as_ref().is_some_and(|preparing| preparing.primary_changes);
-        let changing = changing || self.splits.pause.is_some() || self.slot_moves.frozen().is_some();
-        !self.plain && (changing || self.declared.values().chain([&self.default]).any(|table| homed(&table)))
+        !self.plain && (self.has_homes || self.is_any_changing())
+    }
+
+    /// Whether some writes are paused, because their primary or their shard is changing.
+    fn is_any_changing(&self) -> bool {
+        self.preparing.as_ref().is_some_and(|preparing| preparing.primary_changes)
+            || self.splits.pause.is_some()
+            || self.slot_moves.frozen().is_some()
     }
 
     /// The rule by which concurrent values of this key merge.
@@ -413,10 +430,7 @@ impl Tables {
 
     /// Whether primaries need leases: for automatic failover, or for strong reads, which any request may ask for.
     pub fn needs_leases(&self) -> bool {
-        let needs = |table: &&Arc<Table>| matches!(table.policy.writers, Writers::Home(_));
-        !self.plain
-            && self.level >= Level::FAILOVER
-            && self.declared.values().chain([&self.default]).any(|table| needs(&table))
+        self.has_homes && self.level >= Level::FAILOVER
     }
 
     /// The entries that this key's primary must have applied.
@@ -455,7 +469,7 @@ impl Tables {
         if self.declared.is_empty() {
             return &self.default;
         }
-        if KeyClass::test(key, KeyClass::is_global) {
+        if is_global_copy(key) {
             return &self.global_copies;
         }
         let table = self.of_prefix(table_of(key));

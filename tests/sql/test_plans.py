@@ -91,6 +91,18 @@ def test_a_join_without_an_index_is_not_quadratic(shop, query):
     assert 5_000 <= rows_read(analyze(shop, query)) <= 30_000
 
 
+def test_two_tables_are_joined_by_the_equality_that_follows_from_a_third(database):
+    with database.connect() as connection:
+        connection.execute("""
+            CREATE TABLE nations AS SELECT g AS id, g AS code FROM generate_series(1, 100) g; ALTER TABLE nations ADD UNIQUE (code);
+            CREATE TABLE buyers AS SELECT g % 100 + 1 AS nation, g AS id FROM generate_series(1, 5000) g; CREATE INDEX ON buyers (nation, id);
+            CREATE TABLE sellers AS SELECT g % 100 + 1 AS nation, g AS id FROM generate_series(1, 5000) g; CREATE INDEX ON sellers (id)
+        """)
+        query = "SELECT FROM nations n, sellers s, buyers b WHERE n.id = s.nation AND s.nation = b.nation AND s.id = b.id AND code = 7"
+        assert len(connection.execute(query).fetchall()) == 50
+        assert rows_read(analyze(connection, query)) <= 101
+
+
 def test_a_prepared_join_is_planned_again_when_its_tables_grow(database):
     query = "SELECT * FROM large JOIN small USING (id)"
     with database.connect() as connection:

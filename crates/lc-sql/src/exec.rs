@@ -32,7 +32,7 @@ pub(crate) use spill::{Spool, StoredRows};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::plan::node::{Node, Step, Subplan};
-use crate::plan::{Expr, Op, Program, Slot};
+use crate::plan::{Expr, Program, Slot};
 use crate::schema::Oid;
 use crate::table::Writer;
 
@@ -136,11 +136,8 @@ pub(crate) fn evaluate(cx: &mut Context, expr: &Expr, row: &[Value]) -> Result<V
 
 /// Like [`evaluate`], with parameters in place of a row.
 pub(crate) fn evaluate_with(cx: &mut Context, expr: &Expr, parameters: &[Value]) -> Result<Value> {
-    let mut expr = expr.clone();
-    expr.replace(&mut |part| {
-        if let Op::Parameter(at) = part.op { Some(Expr::new(Op::Column(at), vec![], part.ty)) } else { None }
-    });
-    evaluate(cx, &expr, parameters)
+    let vars = &mut Variables { parameters: parameters.to_vec(), ..Variables::default() };
+    Machine { cx, snapshot: &Snapshot::latest(), subplans: &[], vars, row: &[] }.eval(expr)
 }
 
 impl Variables {

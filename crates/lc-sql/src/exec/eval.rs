@@ -4,8 +4,8 @@ use std::mem;
 
 use lc_sql_syntax::ast::{IsTest, Quantifier};
 use lc_sql_types::{
-    Array, Call, Environment, Error, Result, Type, VALUE_BYTES_MAX, Value, bail, json_to_fields, jsonb_assign,
-    jsonb_subscript,
+    Array, Call, Comparison, Environment, Error, Result, Type, VALUE_BYTES_MAX, Value, bail, json_to_fields,
+    jsonb_assign, jsonb_subscript,
 };
 use smallvec::SmallVec;
 
@@ -71,18 +71,25 @@ impl Machine<'_, '_> {
     #[inline]
     pub(super) fn holds(&mut self, conditions: &[Expr]) -> Result<bool> {
         for condition in conditions {
-            let holds = if let (Op::Compare(comparison), [left, right]) = (&condition.op, &condition.args[..])
-                && let (Some(a), Some(b)) = (self.peek(left), self.peek(right))
-            {
-                !a.is_null() && !b.is_null() && comparison.holds(a.cmp(b))
-            } else {
-                matches!(self.eval(condition)?, Value::Bool(true))
+            let holds = match (&condition.op, &condition.args[..]) {
+                (Op::Compare(comparison), [left, right]) => self.compare(left, *comparison, right)? == Some(true),
+                _ => matches!(self.eval(condition)?, Value::Bool(true)),
             };
             if !holds {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// `None` if a side is NULL.
+    #[inline]
+    fn compare(&mut self, left: &Expr, comparison: Comparison, right: &Expr) -> Result<Option<bool>> {
+        let test = |a: &Value, b: &Value| (!a.is_null() && !b.is_null()).then(|| comparison.holds(a.cmp(b)));
+        Ok(match (self.peek(left), self.peek(right)) {
+            (Some(a), Some(b)) => test(a, b),
+            _ => test(&self.eval(left)?, &self.eval(right)?),
+        })
     }
 
     pub(super) fn call<'v>(&'v self, callee: &'v Callee, result: Type) -> Call<'v> {
@@ -93,13 +100,7 @@ impl Machine<'_, '_> {
     fn compute(&mut self, expr: &Expr) -> Result<Value> {
         match (&expr.op, &expr.args[..]) {
             (Op::Compare(comparison), [left, right]) => {
-                let compare = |a: &Value, b: &Value| {
-                    if a.is_null() || b.is_null() { Value::Null } else { Value::Bool(comparison.holds(a.cmp(b))) }
-                };
-                Ok(match (self.peek(left), self.peek(right)) {
-                    (Some(a), Some(b)) => compare(a, b),
-                    _ => compare(&self.eval(left)?, &self.eval(right)?),
-                })
+                Ok(self.compare(left, *comparison, right)?.map_or(Value::Null, Value::Bool))
             }
             (Op::And, terms) => connect(false, terms.iter().map(|term| self.eval(term))),
             (Op::Or, terms) => connect(true, terms.iter().map(|term| self.eval(term))),

@@ -1,8 +1,7 @@
 //! The order and the methods of joins.
 //!
-//! From each promising first leaf of the [`Graph`], the search
-//! adds the cheapest connected leaf until none is left. If the result is costly, it searches again, and keeps several
-//! alternatives after each step. The right side of a left join waits for the leaves that its `ON` reads.
+//! From each promising first leaf of the [`Graph`], the search adds the cheapest connected leaf until none is left. The
+//! right side of a left join waits for the leaves that its `ON` reads.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -17,10 +16,6 @@ use super::{Expr, Planner, Slot, Slots};
 
 /// The number of first leaves that are tried, times the number of leaves.
 const SEARCH_STEPS_MAX: usize = 100;
-/// A plan with this cost runs for some milliseconds, and so pays for a search that keeps this many alternatives.
-const WIDE_SEARCH_COST: f64 = 20_000.0;
-const WIDE_SEARCH_PLANS: usize = 24;
-
 /// The cost of testing a pair of stored rows.
 const PAIR_COST: f64 = 0.3;
 
@@ -33,7 +28,7 @@ enum Method {
 }
 
 /// A join of some of the leaves.
-#[derive(Clone, Default)]
+#[derive(Default)]
 struct Partial {
     first: usize,
     additions: Vec<Addition>,
@@ -42,7 +37,6 @@ struct Partial {
 }
 
 /// The addition of one leaf.
-#[derive(Clone)]
 struct Addition {
     leaf: usize,
     method: Method,
@@ -130,6 +124,7 @@ impl Planner<'_, '_> {
             graph.derive_regions(Type::enumeration(regions.enum_type));
         }
         graph.derive_alternatives();
+        graph.derive_equalities();
         let last = graph.distribute();
         for leaf in &mut graph.leaves {
             let sources: Vec<_> = leaf.plain.free().iter().filter_map(|slot| graph.owners.get(slot)).collect();
@@ -168,16 +163,8 @@ impl Planner<'_, '_> {
         starts.truncate((SEARCH_STEPS_MAX / leaves.len()).max(1));
 
         let starts = Vec::from_iter(starts.into_iter().map(|leaf| graph.start(leaf, leaves[leaf].plain.estimate)));
-        let mut plans = starts
-            .iter()
-            .map(|start| self.complete(&mut graph, vec![start.clone()], 1, false))
-            .collect::<Result<Vec<_>>>()?;
-        if graph.leaves.len() > 2
-            && graph.leaves.len() <= WIDE_SEARCH_PLANS
-            && plans.iter().all(|it| it.estimate.cost > WIDE_SEARCH_COST)
-        {
-            plans.push(self.complete(&mut graph, starts, WIDE_SEARCH_PLANS, false)?);
-        }
+        let plans =
+            starts.into_iter().map(|start| self.complete(&mut graph, start, false)).collect::<Result<Vec<_>>>()?;
         let cheapest = plans.into_iter().min_by(|a, b| a.estimate.cost.total_cmp(&b.estimate.cost)).unwrap_or_default();
         let best = cheapest.estimate;
         // A first leaf in the wanted order saves the sort, and under a limit only a part of it is joined.
@@ -193,7 +180,7 @@ impl Planner<'_, '_> {
                 let part =
                     Estimate { rows: (all_rows * fraction).max(1.0), cost: node.estimate.cost * fraction, sorted };
                 let start = graph.start(start, part);
-                let tried = self.complete(&mut graph, vec![start], 1, true)?;
+                let tried = self.complete(&mut graph, start, true)?;
                 if tried.estimate.cost + goal.sort_cost(sorted, tried.estimate.rows)
                     < best.cost + goal.sort_cost(0, best.rows)
                 {
@@ -205,44 +192,27 @@ impl Planner<'_, '_> {
         Ok(graph.build(node, cheapest))
     }
 
-    /// Adds the missing leaves one by one, and keeps the `width` best joins of different leaves after each step.
-    fn complete(
-        &mut self,
-        graph: &mut Graph,
-        mut plans: Vec<Partial>,
-        width: usize,
-        in_order: bool,
-    ) -> Result<Partial> {
+    /// Adds the missing leaves one by one. A leaf without a condition comes as late as possible.
+    fn complete(&mut self, graph: &mut Graph, mut plan: Partial, in_order: bool) -> Result<Partial> {
         loop {
             self.cx.check_interrupts()?;
             let mut candidates = Vec::new();
-            for plan @ Partial { placed, estimate, .. } in &plans {
-                for leaf in 0..graph.leaves.len() {
-                    if !placed.contains(&leaf) && graph.leaves[leaf].after.is_subset(placed) {
-                        let addition = self.addition(graph, leaf, placed, *estimate, in_order)?;
-                        let is_product = addition.joining.is_empty() && !graph.leaves[leaf].lateral;
-                        candidates.push((
-                            is_product,
-                            addition.estimate.cost + addition.estimate.rows * HASH_COST,
-                            plan,
-                            addition,
-                        ));
-                    }
+            for leaf in 0..graph.leaves.len() {
+                if !plan.placed.contains(&leaf) && graph.leaves[leaf].after.is_subset(&plan.placed) {
+                    let addition = self.addition(graph, leaf, &plan.placed, plan.estimate, in_order)?;
+                    let is_product = addition.joining.is_empty() && !graph.leaves[leaf].lateral;
+                    candidates.push((
+                        is_product,
+                        addition.estimate.cost + addition.estimate.rows * HASH_COST,
+                        addition,
+                    ));
                 }
             }
-            candidates.sort_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
-            let mut seen = BTreeSet::new();
-            let extended = candidates.into_iter().map(|(.., plan, addition)| {
-                let mut plan = Partial { estimate: addition.estimate, ..plan.clone() };
-                plan.placed.insert(addition.leaf);
-                plan.additions.push(addition);
-                plan
-            });
-            let longer = Vec::from_iter(extended.filter(|plan| seen.insert(plan.placed.clone())).take(width));
-            if longer.is_empty() {
-                return Ok(plans.swap_remove(0));
-            }
-            plans = longer;
+            let best = candidates.into_iter().min_by(|a, b| a.0.cmp(&b.0).then(a.1.total_cmp(&b.1)));
+            let Some((.., addition)) = best else { return Ok(plan) };
+            plan.estimate = addition.estimate;
+            plan.placed.insert(addition.leaf);
+            plan.additions.push(addition);
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 
-use lc_sql_types::Type;
+use lc_sql_types::{Comparison, Type};
 
 use super::logic::{rejects_null, weakened};
 use super::node::{Node, Step};
@@ -11,7 +11,7 @@ use super::regions::is_known_early;
 use super::selectivity::Estimator;
 use super::{Expr, Op, Slot, Slots};
 
-/// Conditions on regions are no longer derived once a join has this many conditions.
+/// No conditions are derived once a join has this many conditions.
 const CONDITIONS_MAX: usize = 256;
 
 #[derive(Default)]
@@ -43,6 +43,8 @@ pub(super) struct Condition {
     pub on: Option<usize>,
     /// What follows from it for single leaves. Their estimates already include that.
     pub derived: Vec<Expr>,
+    /// Equalities of columns that are all equal to each other have the same number.
+    pub class: Option<usize>,
 }
 
 #[derive(Default)]
@@ -69,6 +71,7 @@ impl Graph {
             leaves: BTreeSet::new(),
             on,
             derived: vec![],
+            class: None,
         }));
     }
 
@@ -147,11 +150,48 @@ impl Graph {
         }
     }
 
+    /// From `a.x = b.x` and `b.x = c.x`, derives `a.x = c.x`, so that any two of the leaves can be joined first.
+    pub fn derive_equalities(&mut self) {
+        let leaf_of = |side: &Expr| self.owners.get(&side.as_slot()?).copied().filter(|it| !self.leaves[*it].optional);
+        let mut pairs = Vec::new();
+        for (at, condition) in self.conditions.iter().enumerate().take(CONDITIONS_MAX).filter(|it| it.1.on.is_none()) {
+            let Some((a, b)) = condition.expr.equalities().next() else { continue };
+            let leaves = leaf_of(a).zip(leaf_of(b)).filter(|(left, right)| left != right);
+            pairs.extend(leaves.map(|(left, right)| (at, [(left, a.clone()), (right, b.clone())])));
+        }
+        while let Some((class, first)) = pairs.pop() {
+            let (mut members, mut given) = (Vec::from(first), vec![class]);
+            while let Some(next) = pairs.iter().position(|(_, sides)| sides.iter().any(|it| members.contains(it))) {
+                let (at, sides) = pairs.remove(next);
+                members.extend(sides.into_iter().find(|it| !members.contains(it)));
+                given.push(at);
+            }
+            // Two columns of one leaf must both be compared, so their conditions are not interchangeable.
+            if BTreeSet::from_iter(members.iter().map(|it| it.0)).len() < members.len() {
+                continue;
+            }
+            let all = members.iter().enumerate().flat_map(|(at, a)| members[..at].iter().map(move |b| (&a.1, &b.1)));
+            for (a, b) in all {
+                let is_given = given.iter().any(|at| self.conditions[*at].expr.equalities().any(|it| it == (a, b)));
+                if !is_given && self.conditions.len() < CONDITIONS_MAX {
+                    given.push(self.conditions.len());
+                    self.add_conditions(
+                        vec![Expr::boolean(Op::Compare(Comparison::Eq), vec![a.clone(), b.clone()])],
+                        None,
+                    );
+                }
+            }
+            given.into_iter().for_each(|at| self.conditions[at].class = Some(class));
+        }
+    }
+
     /// The share of pairs for which joining conditions hold.
     pub fn selectivity(&self, conditions: &[usize], estimator: &Estimator) -> f64 {
         // Conditions between the same leaves are mostly the columns of one key, and so far from independent.
-        let mut shares = BTreeMap::new();
-        for Condition { expr, leaves, derived, .. } in conditions.iter().map(|at| &self.conditions[*at]) {
+        let (mut shares, mut classes) = (BTreeMap::new(), BTreeSet::new());
+        let is_new = |condition: &&Condition| condition.class.is_none_or(|class| classes.insert(class));
+        for Condition { expr, leaves, derived, .. } in conditions.iter().map(|at| &self.conditions[*at]).filter(is_new)
+        {
             let share = shares.entry(leaves).or_insert(1.0);
             *share = f64::min(*share, estimator.selectivity([expr]) / estimator.selectivity(derived));
         }
@@ -161,7 +201,7 @@ impl Graph {
     /// Attaches the conditions to their leaves. Returns the volatile ones, which are tested on the complete rows.
     pub fn distribute(&mut self) -> Vec<Expr> {
         let mut last = Vec::new();
-        for Condition { expr, on, derived, .. } in mem::take(&mut self.conditions) {
+        for Condition { expr, on, derived, class, .. } in mem::take(&mut self.conditions) {
             let mut leaves = self.leaves_of(&expr);
             leaves.extend(on);
             let only = &mut self.leaves[leaves.first().copied().unwrap_or(0)];
@@ -175,7 +215,7 @@ impl Graph {
                     self.leaves[leaf].conditions.push(self.conditions.len());
                     self.leaves[leaf].after.extend(leaves.iter().filter(|other| on.is_some() && **other != leaf));
                 }
-                self.conditions.push(Condition { expr, leaves, on, derived });
+                self.conditions.push(Condition { expr, leaves, on, derived, class });
             }
         }
         last

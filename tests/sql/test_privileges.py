@@ -35,7 +35,7 @@ DELETE FROM t RETURNING *; WITH d AS (DELETE FROM t) SELECT 1; TRUNCATE t CASCAD
 INSERT INTO child (parent) VALUES (1); INSERT INTO numbered DEFAULT VALUES; SELECT nextval('numbered_id_seq');
 SELECT setval('numbered_id_seq', 5); SELECT setval('child_id_seq', 5); TABLE numbered_id_seq; LOCK t;
 LOCK t IN ACCESS SHARE MODE; LOCK t IN ROW EXCLUSIVE MODE; DROP VIEW v; ALTER TABLE t RENAME TO u; CREATE INDEX ON t (n);
-CREATE VIEW w AS TABLE t; COMMENT ON TABLE t IS ''
+CREATE VIEW w AS TABLE t; COMMENT ON TABLE t IS ''; SELECT xmin FROM t; SELECT n FROM t WHERE ctid IS NULL
 """
 CATALOG = """
 SELECT relname, array(SELECT p FROM unnest('{select,insert,update,delete,truncate}'::text[]) p WHERE has_table_privilege(oid, p)),

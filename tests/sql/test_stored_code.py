@@ -125,3 +125,21 @@ def test_mutated_bodies_get_ordinary_errors(database, rounds):
         except psycopg.Error as error:
             assert error.sqlstate not in (None, "XX000"), body
     assert accepted > 0
+
+
+@pytest.mark.short
+def test_what_stored_code_cannot_do_is_refused_as_unsupported(database):
+    with database.connect() as connection:
+        connection.execute("""
+            CREATE TABLE t (n int); CREATE EXTENSION "uuid-ossp";
+            CREATE FUNCTION f() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN PERFORM NEW.xmin; END $$;
+            CREATE TRIGGER f BEFORE INSERT ON t FOR EACH ROW EXECUTE FUNCTION f()
+        """)
+        for statement in (
+            "INSERT INTO t VALUES (1)",
+            "DROP FUNCTION IF EXISTS lower(text)",
+            "REVOKE EXECUTE ON FUNCTION pg_sleep FROM PUBLIC",
+            "ALTER FUNCTION public.uuid_generate_v4() RENAME TO g",
+        ):
+            assert failure(connection, statement) == "0A000", statement
+        connection.execute("DROP FUNCTION IF EXISTS lower(int), public.upper(text), gen_salt")

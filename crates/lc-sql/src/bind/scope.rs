@@ -14,7 +14,7 @@ use crate::plan::{Expr, Fields, Op, Slot};
 use crate::schema::{Oid, Table};
 
 /// The hidden columns of PostgreSQL's tables.
-const SYSTEM_COLUMNS: [&str; 6] = ["ctid", "tableoid", "xmin", "xmax", "cmin", "cmax"];
+pub(super) const SYSTEM_COLUMNS: [&str; 6] = ["ctid", "tableoid", "xmin", "xmax", "cmin", "cmax"];
 
 /// The place of an expression, which determines what it may contain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -348,7 +348,8 @@ impl Binder<'_, '_> {
             [] | [_] => bail!(UNDEFINED_COLUMN, "column \"{name}\" does not exist"),
             _ => bail!(AMBIGUOUS_COLUMN, "column reference \"{name}\" is ambiguous"),
         };
-        relation.into_iter().for_each(|relation| self.need(relation, Privileges::SELECT));
+        // No grant can name column 0, so this needs the privilege on the whole table.
+        relation.into_iter().for_each(|relation| self.need_column((relation, 0), Privileges::SELECT));
         let (_, expr) = found.ok_or_else(|| Error::unsupported(format!("system column \"{name}\" in this place")))?;
         Ok(Output::new(name, expr))
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use lc_sql_syntax::ast::plpgsql::Conflict;
 use lc_sql_types::{Result, SqlState, Type, bail, error};
 
-use super::scope::Range;
+use super::scope::{Range, SYSTEM_COLUMNS};
 use super::{Binder, Output};
 use crate::plan::node::{Functions, Node, Step};
 use crate::plan::{Expr, Fields, Op};
@@ -82,6 +82,9 @@ impl Binder<'_, '_> {
             None => Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "record \"{name}\" is not assigned yet")
                 .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")),
             Some(fields) if fields.iter().any(|it| it.0 == field) => self.field(record, field),
+            Some(_) if matches!(name, "old" | "new") && SYSTEM_COLUMNS.contains(&field) => {
+                bail!(FEATURE_NOT_SUPPORTED, "system column \"{field}\" of a trigger's row is not supported")
+            }
             Some(_) => bail!(UNDEFINED_COLUMN, "record \"{name}\" has no field \"{field}\""),
         }
     }

@@ -8,7 +8,7 @@ use lc_sql_syntax::ast::{
 };
 use lc_sql_syntax::parse_query;
 use lc_sql_txn::LockMode;
-use lc_sql_types::{Error, Result, Type, Value, Volatility, bail, error};
+use lc_sql_types::{Error, Result, Signature, Type, Value, Volatility, bail, error};
 
 use super::dependency::Item;
 use super::{drop, lookup, names, namespace, noun, rename, rights, save, text};
@@ -322,7 +322,13 @@ pub(crate) fn find(cx: &Context, kind: ObjectKind, RoutineName { name, parameter
         Vec::from_iter(cx.schema.functions_named(&name.name).filter(fits).filter_map(|it| Some((rank(it)?, it))));
     found.sort_by_key(|it| it.0);
     let (noun, listed) = (noun(kind), Vec::from_iter(types.iter().map(|ty| ty.display(cx))).join(", "));
+    let is_built_in = |(callable, signature): (Callable, &Signature)| {
+        let is_seen =
+            callable.namespace(cx).is_some_and(|own| namespace.map_or(rank_in_path(cx, own).is_some(), |it| it == own));
+        is_seen && (parameters.is_none() || signature.args == types)
+    };
     match &found[..] {
+        [] if Callable::named(&name.name).any(is_built_in) => Err(unchangeable()),
         [] if parameters.is_none() => bail!(UNDEFINED_FUNCTION, "could not find a {noun} named \"{name}\""),
         [] => bail!(UNDEFINED_FUNCTION, "{noun} {name}({listed}) does not exist"),
         [(_, first), rest @ ..]
@@ -343,7 +349,11 @@ pub(crate) fn find(cx: &Context, kind: ObjectKind, RoutineName { name, parameter
 
 pub(crate) fn find_changeable(cx: &Context, kind: ObjectKind, name: &RoutineName) -> Result<Oid> {
     let oid = find(cx, kind, name)?;
-    cx.schema.object(oid).map(|_| oid).ok_or_else(|| Error::unsupported("changing a built-in function"))
+    cx.schema.object(oid).map(|_| oid).ok_or_else(unchangeable)
+}
+
+fn unchangeable() -> Error {
+    Error::unsupported("changing a built-in function, or one of an extension,")
 }
 
 fn open(

@@ -59,11 +59,15 @@ impl Cluster for PartitionTables {
         self.server.node.lacks_home(&self.identity.database, partition.0)
     }
 
+    fn is_unavailable(&self, partition: Partition) -> bool {
+        let primary = self.server.node.primary_of(&self.identity.database, partition.0);
+        primary.map_or_else(|| self.lacks_primary(partition), |node| !self.server.node.hears(node))
+    }
+
     fn has_separate_primary(&self, partition: Partition, other: Partition) -> bool {
         let primary = |it: Partition| self.server.node.primary_of(&self.identity.database, it.0);
         // A primary that is changing is known in a moment.
-        primary(partition).is_none_or(|node| Some(node) != primary(other) && self.server.node.hears(node))
-            && !self.server.node.lacks_home(&self.identity.database, partition.0)
+        primary(partition).is_none_or(|node| Some(node) != primary(other)) && !self.is_unavailable(partition)
     }
 
     fn add_partition(&self, unused: Partitions, plan: &PartitionPlan) -> Result<Option<Partition>> {

@@ -28,7 +28,10 @@ pub trait Cluster {
     fn lacks_primary(&self, _partition: Partition) -> bool {
         false
     }
-
+    /// Whether a partition lacks a primary, or this node cannot reach it.
+    fn is_unavailable(&self, _partition: Partition) -> bool {
+        false
+    }
     /// Whether a partition's primary is reachable, and is not also that of `other`.
     fn has_separate_primary(&self, _partition: Partition, _other: Partition) -> bool {
         true

@@ -282,12 +282,19 @@ impl Session {
         }
         // A transaction fails with its home, so it avoids one that it may never use. But only the primary of `inner`
         // can commit those rows together with others.
-        let can_replace = |own: &Partition| {
+        let Some(cluster) = self.state.host.cluster() else { return Ok(inner) };
+        let can_replace = |other: &Partition| {
             !self.residency.named_by(statements).contains(inner)
-                && regions.is_within(inner, *own)
-                && self.state.host.cluster().is_some_and(|it| !it.has_separate_primary(inner, *own))
+                && regions.is_within(inner, *other)
+                && !cluster.has_separate_primary(inner, *other)
         };
-        Ok(self.primary_within(restricted, own.into_iter().filter(can_replace))?.unwrap_or(inner))
+        // In a super region, the region's own partition is the restricted one.
+        let other = if own == Some(inner) && cluster.is_unavailable(inner) {
+            needs.home.or(Some(Partition::MAIN))
+        } else {
+            own
+        };
+        Ok(self.primary_within(restricted, other.into_iter().filter(can_replace))?.unwrap_or(inner))
     }
 
     /// The first of `homes` that is not lossy, and whose primary is inside the placements of `restricted`.

@@ -60,6 +60,27 @@ def test_a_raised_dial_prevents_no_removal(nodes):
     assert value(Database(first.port + 3, "shop").connect(), "UPDATE t SET n = 5 RETURNING n") == 5
 
 
+def test_a_raised_failover_of_a_restricted_table_prevents_no_split(nodes):
+    server = serve_sql(first := nodes.init(US))
+    first.start()
+    nodes.join(first, US).start()
+    client = create_shop(server)
+    client.execute(f'ALTER DATABASE shop SET PRIMARY REGION "{US}"')
+    client.execute(f"ALTER TABLE t CONFIGURE ZONE USING constraints = '[+region={US}]'")
+    for _ in range(2):
+        nodes.join(first, US).start()
+
+    def failovers() -> set[str]:
+        return {it["policy"].get("failover", "manual") for it in first.get("/v1/tables")["tables"] if "sql@shop" in it["name"]}
+
+    wait_until(lambda: failovers() == {"auto"}, "the dials have changed")
+    first.cli("shard", "enable")
+    first.cli("shard", "split")
+    shop = replace(server, name="shop")
+    wait_until(lambda: not refusal(shop), "a client connects")
+    assert value(shop.connect(), "UPDATE t SET n = 5 RETURNING n") == 5
+
+
 def test_databases_that_began_in_three_regions_let_one_leave(start_cluster):
     cluster = start_cluster(regions=[US, EU, AP])
     create_shop(admin := at(cluster, US, "postgres")).close()

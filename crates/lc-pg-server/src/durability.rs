@@ -8,9 +8,9 @@ use std::time::Duration;
 use lc_catalogue::{Alteration, Catalogue, Change, DatabaseState, Node, NodeState, TableHistory};
 use lc_core::Level;
 use lc_duty::{Due, Duty, Member, Pause, Situation};
-use lc_node::{NOTE_OF_SQL, OPERATOR, is_automatic, is_set_by_operator};
+use lc_node::{NOTE_OF_SQL, OPERATOR, durability_dials, is_automatic, is_set_by_operator};
 use lc_policy::{
-    Ack, Failback, Failover, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, SqlKey, Topology, Writers,
+    Ack, Failback, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, SqlKey, Topology, Writers,
     sql_partition_table, sql_table,
 };
 use lc_sql::{PartitionPlan, Survival};
@@ -64,9 +64,9 @@ fn strength(policy: &Policy) -> Strength {
     }
 }
 
-/// When a statement or command last set some dials.
-fn chosen_ms<T: PartialEq>(table: &TableHistory, dials: fn(&Policy) -> T) -> u64 {
-    let changes = table.changes_of(dials).filter(|(_, new)| !is_automatic(&new.note));
+/// When a statement or command last set the durability.
+fn chosen_ms(table: &TableHistory) -> u64 {
+    let changes = table.changes_of(durability_dials).filter(|(_, new)| !is_automatic(&new.note));
     changes.last().map(|(_, new)| new).or(table.versions().next()).map_or(0, |version| version.at_ms)
 }
 
@@ -98,11 +98,11 @@ fn improvements<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Ve
         let old = table.policy()?;
         let better = stronger(partition, numbers.len() > 1, old, &topology);
         let reached = better.as_ref().map(|change| strength(&change.apply(old)));
-        let dials = |it: &Policy| (it.consensus, it.ack, it.failover == Failover::Manual);
         // Dials that were chosen for today's nodes may look too weak in the middle of DDL, or just before a removal.
-        let is_outdated = chosen_ms(table, dials) <= last_change_ms;
-        let mut change =
-            better.filter(|_| is_outdated && !is_set_by_operator(table, created_ms, dials)).unwrap_or_default();
+        let is_outdated = chosen_ms(table) <= last_change_ms;
+        let mut change = better
+            .filter(|_| is_outdated && !is_set_by_operator(table, created_ms, durability_dials))
+            .unwrap_or_default();
         if old.failback == Failback::Manual && !is_set_by_operator(table, created_ms, |it| it.failback) {
             change.failback = Some(Failback::Auto);
         }

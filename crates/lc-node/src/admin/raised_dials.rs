@@ -13,6 +13,11 @@ pub fn is_automatic(note: &str) -> bool {
     note.strip_prefix(NOTE_OF_SQL) == Some(OPERATOR)
 }
 
+/// The dials that follow the size of the cluster: consensus, the ack, and whether the failover is manual.
+pub fn durability_dials(policy: &Policy) -> (bool, Ack, bool) {
+    (policy.consensus, policy.ack, policy.failover == Failover::Manual)
+}
+
 /// Whether the last change of some dials, since the database was created, was an operator's.
 pub fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
     let changes = table
@@ -24,7 +29,7 @@ pub fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, d
 /// The dials that a statement or command has set last, if they were raised since.
 fn before_raising(table: &TableHistory) -> Option<PolicyChange> {
     let now = table.policy()?;
-    let changes = table.changes_of(|it| (it.consensus, it.ack)).filter(|(_, new)| new.policy.is_some());
+    let changes = table.changes_of(durability_dials).filter(|(_, new)| new.policy.is_some());
     let changes: Vec<_> = changes.filter_map(|(old, new)| Some((old.policy.as_ref()?, &new.note))).collect();
     let (first, _) = changes.into_iter().rev().take_while(|(_, note)| is_automatic(note)).last()?;
     Some(PolicyChange {
@@ -41,8 +46,7 @@ fn without_failover(catalogue: &Catalogue, table: &TableHistory) -> Option<Polic
     let (now, (name, _)) = (table.policy()?, sql_partition(table.name())?);
     let (created_ms, has_regions) =
         (catalogue.database(name)?.created_ms, catalogue.partitions_of_database(name).count() > 1);
-    let is_operators =
-        is_set_by_operator(table, created_ms, |it| (it.consensus, it.ack, it.failover == Failover::Manual));
+    let is_operators = is_set_by_operator(table, created_ms, durability_dials);
     let follows = now.placement == Placement::Everywhere && (now.consensus || now.failover.is_auto() && !has_regions);
     (follows && !is_operators).then(|| PolicyChange {
         writers: now.consensus.then_some(Writers::Home(Home::Unsaid)),

@@ -130,13 +130,17 @@ def test_a_late_consumer_gets_each_change_with_the_schema_of_its_time(feed):
     }
 
 
-def test_loads_and_rewrites_are_snapshots_once_they_are_committed(feed):
+def test_loads_and_rewrites_appear_once_they_are_committed(feed):
+    def load(before: str) -> list[dict]:
+        with feed.sql.transaction():
+            with feed.sql.execute(before).copy("COPY t FROM STDIN") as copy:
+                copy.write("".join(f"{n}\t{n:01000}\n" for n in range(5000)))
+            assert feed.read() == []
+        return feed.read()
+
     feed.read("CREATE TABLE t (id int PRIMARY KEY, n text)")
-    with feed.sql.transaction():
-        with feed.sql.cursor().copy("COPY t FROM STDIN") as copy:
-            copy.write("".join(f"{n}\t{n:01000}\n" for n in range(5000)))
-        assert feed.read() == []
-    events = feed.read()
+    assert [it["event"] for it in load("SELECT")] == ["change"] * 5000
+    events = load("TRUNCATE t")
     assert [it["event"] for it in events] == ["snapshot_begin", *["record"] * 5000, "snapshot_end"]
     for statements in (
         ["DELETE FROM t WHERE id > 2500"],

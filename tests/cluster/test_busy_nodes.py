@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness import Cluster, wait_until
+from harness import Cluster, freeze, wait_until
 from primaries import Counting, create, fences, temporary
 
 SLOW = "local n = redis.call('INCR', KEYS[1]) for i = 1, tonumber(ARGV[1]) do end return n"
@@ -103,7 +103,7 @@ def test_a_script_is_not_applied_if_the_lease_has_expired_meanwhile(cluster: Clu
         peers = [cluster.pid("us-east"), cluster.pid("ap-northeast")]
         try:
             for peer in peers:
-                os.kill(peer, signal.SIGSTOP)
+                freeze(peer)
             assert "NOHOME" in str(running.exception())
         finally:
             for peer in peers:

@@ -1,13 +1,11 @@
 """Planned moves, transactions over tables that share a home, and homes that follow their writes."""
 
-import os
-import signal
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 
 import pytest
-from harness import Cluster, wait_until
+from harness import Cluster, freeze, wait_until
 from primaries import Counting, create, incr, status, temporary
 
 
@@ -81,7 +79,7 @@ def test_a_move_completes_when_the_previous_primary_fails_before_it_hands_over(c
     assert incr(cluster, leader, "orders:n") == 1
     cluster.wait_converged()
     # For half a second a stopped node still counts as healthy.
-    os.kill(cluster.pid(old), signal.SIGSTOP)
+    freeze(cluster.pid(old))
     code, answer = cluster.http("PATCH", "/v1/tables/orders", {"writers": f"home({leader})"}, node=leader)
     cluster.fault("kill", old)
     assert home(cluster, "orders", leader) == f"home({leader})", answer

@@ -4,6 +4,7 @@ from .cluster import Cluster
 from .convergence import wait_converged
 from .lifetime import running_cluster
 from .node import Node
+from .processes import freeze
 from .waiting import wait_until
 
-__all__ = ["Cluster", "Node", "running_cluster", "wait_converged", "wait_until"]
+__all__ = ["Cluster", "Node", "freeze", "running_cluster", "wait_converged", "wait_until"]

@@ -15,7 +15,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness import Cluster, Node, wait_until
+from harness import Cluster, Node, freeze, wait_until
 from harness.ports import port_block
 from migration import (
     FAR_MS,
@@ -172,7 +172,7 @@ def test_a_key_that_expires_while_the_import_lags_is_renewed_whole(start_redis: 
     following.wait_ready()
     run("EVAL", "redis.call('hset', 'session', 'user', 'ann') redis.call('pexpire', 'session', 20000)", 0)
     wait_until(lambda: client(target).pttl("session") > 0, "the key arrives")
-    following.process.send_signal(signal.SIGSTOP)
+    freeze(following.process.pid)
     run("HSET", "session", "page", 2)
     assert run("PEXPIREAT", "session", FAR_MS) == 1
     wait_until(lambda: not client(target).exists("session"), "the key expires in Lightcone")
@@ -373,7 +373,7 @@ def test_a_repeated_import_waits_for_other_shards_and_remote_regions(
     command = ("import", "--from", url(source), "--to", url(ports[1]))
     with ExitStack() as outage, ThreadPoolExecutor() as pool:
         if first == "moon":
-            os.kill(pid, signal.SIGSTOP)
+            freeze(pid)
             outage.callback(os.kill, pid, signal.SIGCONT)
             list(pool.map(lambda peer: cluster.fault("start", peer), earth))
         else:
@@ -479,7 +479,7 @@ def test_a_stalled_import_is_not_ready(start_redis: Start, server: Node, target:
     following = Following(stack, source, target)
     readiness = (json.loads(line)["ready"] for line in following.process.stdout)
     assert True in readiness
-    server.process.send_signal(signal.SIGSTOP)
+    freeze(server.process.pid)
     stack.callback(server.process.send_signal, signal.SIGCONT)
     client(source).incr("n")
     assert False in readiness
@@ -532,7 +532,7 @@ def test_late_writes_revive_no_expired_key(start_redis: Start, target: int, stac
     source = start_redis("--enable-debug-command", "local", variable=variable)
     following = Following(stack, source, target)
     following.wait_ready()
-    following.process.send_signal(signal.SIGSTOP)
+    freeze(following.process.pid)
     write_until_expiry(source, bool(variable))
     client(source).execute_command("CLIENT", "PAUSE", 600_000, "WRITE")
     following.process.send_signal(signal.SIGCONT)
@@ -548,7 +548,7 @@ def test_expiries_from_before_the_stream_are_known(start_redis: Start, target: i
         transfer("import", "--from", url(source), "--to", url(target), *state)
     following = Following(stack, source, target, *state)
     assert following.wait_ready()["counts"]["snapshots"] == (not resumes)
-    following.process.send_signal(signal.SIGSTOP)
+    freeze(following.process.pid)
     run_together(source, "INCR count; APPEND session y")
     client(source).execute_command("CLIENT", "PAUSE", 600_000, "WRITE")
     wait_until(lambda: not client(target).exists("count"), "the key expires in Lightcone")

@@ -7,7 +7,7 @@ import socket
 
 import pytest
 import redis
-from harness import Node, wait_until
+from harness import Node, freeze, wait_until
 from sites import (
     Sites,
     converge,
@@ -180,7 +180,7 @@ def test_a_node_with_a_link_fetches_the_keys_of_its_late_writes(sites: Sites) ->
     # The Moon learns of the home only after its write, because it is paused meanwhile.
     pid = int(moon.info("server")["process_id"])
     with socket.create_connection(("127.0.0.1", cluster.resp_port("moon"))) as client:
-        os.kill(pid, signal.SIGSTOP)
+        freeze(pid)
         try:
             client.sendall(b"SET t:seat bob\r\n")
             cluster.cli("table", "create", "t", "--home", "us-east")

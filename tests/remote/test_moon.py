@@ -7,7 +7,7 @@ import subprocess
 import time
 
 import pytest
-from harness import wait_until
+from harness import freeze, wait_until
 from sites import Sites
 
 
@@ -61,7 +61,7 @@ def test_a_write_to_two_narrowed_tables_arrives_once_a_region_stores_both(sites:
     # The Moon learns of the changes only after its write, because it is paused meanwhile.
     pid = int(moon.info("server")["process_id"])
     with socket.create_connection(("127.0.0.1", cluster.resp_port("moon"))) as client:
-        os.kill(pid, signal.SIGSTOP)
+        freeze(pid)
         try:
             client.sendall(b"MSET a:1 1 b:1 1\r\nSET later 1\r\n")
             for table, region in regions.items():

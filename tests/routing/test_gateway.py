@@ -16,7 +16,7 @@ from typing import Any
 
 import aiohttp
 import pytest
-from harness import Cluster, Node, running_cluster, wait_until
+from harness import Cluster, Node, freeze, running_cluster, wait_until
 from servers import (
     Address,
     Browser,
@@ -217,7 +217,7 @@ def test_a_safe_request_does_not_wait_for_a_silent_region(site: Site) -> None:
     silent = [site.gateways[EU].process.pid, site.cluster.pid(EU)]
     try:
         for pid in silent:
-            os.kill(pid, signal.SIGSTOP)
+            freeze(pid)
         assert browser.send(site.at[US], "GET", "/").region == US
     finally:
         for pid in silent:

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from harness import Cluster, wait_until
+from harness import Cluster, freeze, wait_until
 from servers import Browser, wait_healthy
 from test_gateway import AP, EU, SESSION, US, Site
 
@@ -73,7 +73,7 @@ def test_a_waiting_read_leaves_a_hung_application(new_site: NewSite, entry: str)
     browser = Browser()
     wait_until(lambda: Browser().send(site.at[EU], "GET", "/").region == EU, "eu-west serves its users")
     assert [browser.send(site.at[at], "GET", "/").region for at in (EU, entry)] == [EU, EU]
-    os.kill(site.apps[EU].process.pid, signal.SIGSTOP)
+    freeze(site.apps[EU].process.pid)
     try:
         assert browser.send(site.at[entry], "GET", "/").region in (US, AP)
     finally:

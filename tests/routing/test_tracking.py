@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from edges import Raw, free_port
-from harness import Cluster, Node, running_cluster, wait_until
+from harness import Cluster, Node, freeze, running_cluster, wait_until
 from redis.cache import CacheConfig
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -186,7 +186,7 @@ def test_a_state_transfer_invalidates(new_node: Callable[..., Node]) -> None:
     reader = tracking(second.port)
     assert reader("GET moved") == "old" and second.process is not None
     transfers = second.metric("lightcone_catch_ups_total")
-    second.process.send_signal(signal.SIGSTOP)
+    freeze(second.process.pid)
     try:
         wait_until(lambda: first.metric("lightcone_peer_up") == 0, "the link is down")
         writer.set("moved", "new")

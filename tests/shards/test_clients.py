@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness import wait_until
+from harness import freeze, wait_until
 from redis.crc import key_slot
 from sharded import Sharded, sharded
 
@@ -257,7 +257,7 @@ def test_keyspace_notifications_cover_all_shards(cluster: Sharded) -> None:
 def test_a_silent_shard_does_not_hold_a_client_for_ever(cluster: Sharded) -> None:
     key, client, pid = cluster.key(1, "silent"), cluster.redis(HERE), cluster.pid(THERE)
     client.set(key, 1)
-    os.kill(pid, signal.SIGSTOP)
+    freeze(pid)
     try:
         with pytest.raises(redis.ResponseError, match="UNAVAILABLE"):
             client.get(key)

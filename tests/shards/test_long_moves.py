@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness import Cluster, running_cluster, wait_until
+from harness import Cluster, freeze, running_cluster, wait_until
 from moving import SLOTS, owner
 from spares import growth, wait_for_operation
 from splitting import Writer, wait_for_progress
@@ -63,7 +63,7 @@ def test_a_move_that_waits_for_a_node_can_be_cancelled(tmp_path: Path) -> None:
         pid = cluster.pid("eu-west/s1")
         with served(cluster):
             cluster.cli("shard", "move", "--slots", SLOTS, "--to", "1", "--no-wait")
-            os.kill(pid, signal.SIGSTOP)
+            freeze(pid)
         try:
             assert growth(cluster)["operation"]["ended_ms"] is None
             assert cluster.json("shard", "cancel")["state"] == "cancelled" and owner(cluster) == 0
@@ -94,7 +94,7 @@ def test_a_move_finishes_after_a_node_has_stopped_for_a_minute_in_each_state(tmp
             with served(cluster):
                 moving = pool.submit(cluster.cli, "shard", "move", "--slots", SLOTS, "--to", "1", "--no-wait")
                 wait_for_state(cluster, state, shard)
-                os.kill(pid, signal.SIGSTOP)
+                freeze(pid)
                 moving.result()
         finally:
             os.kill(pid, signal.SIGCONT)

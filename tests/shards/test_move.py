@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 import redis
-from harness import Node, wait_until
+from harness import Node, freeze, wait_until
 from moving import SLOTS, assert_one_copy, is_moved, move, owner
 from sharded import Sharded, sharded
 from spares import wait_for_operation
@@ -326,7 +326,7 @@ def test_a_fault_at_any_step_loses_no_write(cluster: Sharded, step: int, fault: 
     source = begin_move(cluster, step)
     if fault == "freeze":
         # Longer than the pause may last.
-        os.kill(pid, signal.SIGSTOP)
+        freeze(pid)
         time.sleep(6)
         os.kill(pid, signal.SIGCONT)
     else:

@@ -4,13 +4,12 @@ import hashlib
 import json
 import secrets
 import shutil
-import signal
 from pathlib import Path
 from typing import Any
 
 import pytest
 import redis
-from harness import wait_until
+from harness import freeze, wait_until
 from restoring import Node, Nodes, holds, lightcone, moment, running_nodes, utc
 from splitting import Writer, wait_for_progress
 
@@ -336,7 +335,7 @@ def test_a_one_time_backup_needs_the_latest_transactions_but_not_every_region(no
     command = ("backup", "--region", US, "--to", backup := tmp_path / "backup", "--at", first.url)
     upper[2].stop(is_crash=True)
     wait_until(lambda: lightcone(*command).returncode == 0, "the backup is taken")
-    upper[1].process.send_signal(signal.SIGSTOP)
+    freeze(upper[1].process.pid)
     assert "lags behind a primary" in lightcone(*command).stderr
     assert not list(backup.glob("*/0002"))
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 import redis
-from harness import Cluster, Node, running_cluster, wait_until
+from harness import Cluster, Node, freeze, running_cluster, wait_until
 from harness.ports import port_block
 from redis.crc import key_slot
 from splitting import (
@@ -248,7 +248,7 @@ def test_a_fault_at_any_step_leaves_each_slot_with_one_owner(
             time.sleep(0.005)
         if fault == "freeze":
             # Long enough for the other nodes to end the attempt, and for the links to time out.
-            os.kill(pid, signal.SIGSTOP)
+            freeze(pid)
             time.sleep(8)
             os.kill(pid, signal.SIGCONT)
         else:

@@ -101,6 +101,20 @@ SCRIPTS = {
         ann: CREATE TRIGGER spy BEFORE INSERT ON t EXECUTE FUNCTION spy()
         ann: SET session_replication_role = replica
     """,
+    "maintenance": """
+        admin: CREATE TABLE secret AS SELECT 1 AS n; GRANT CREATE ON SCHEMA public TO {ann}
+        ann: CREATE TABLE t AS SELECT 1 AS n; CREATE TABLE late (n int)
+        ann: CREATE FUNCTION idle() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RETURN NULL; END'
+        ann: CREATE CONSTRAINT TRIGGER idle AFTER INSERT ON late INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION idle()
+        ann: CREATE FUNCTION run(text) RETURNS int LANGUAGE plpgsql AS 'BEGIN EXECUTE $1; RETURN 1; END'
+        ann: CREATE FUNCTION hidden(int, text) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN public.run($2); END'
+        admin: CREATE INDEX ON t (hidden(n, 'TABLE public.secret'))
+        admin: CREATE INDEX ON t (hidden(n, 'INSERT INTO public.late VALUES (1)'))
+        admin: CREATE INDEX ON t (hidden(n, 'CREATE TEMP TABLE secret ()'))
+        admin: CREATE INDEX ON t (hidden(n, 'SET search_path = elsewhere'))
+        admin: SHOW search_path
+        admin: CREATE INDEX CONCURRENTLY ON t (n) WHERE hidden(n, 'TABLE public.secret') = 1
+    """,
     "set role": """
         admin: CREATE TABLE t (id int); GRANT SELECT ON t TO {ann}; GRANT CREATE ON SCHEMA public TO {team}
         bob: SET ROLE {team}

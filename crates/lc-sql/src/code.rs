@@ -58,6 +58,8 @@ pub(crate) struct Running {
     pub trigger_depth: usize,
     /// The owner of the innermost `SECURITY DEFINER` function.
     pub definer: Option<String>,
+    /// Whether [`as_owner`] is running.
+    pub is_maintaining: bool,
     may_copy_restricted: bool,
     /// The partitions of the rows that the statement, or else the innermost trigger, has seen.
     pub read: Partitions,
@@ -198,6 +200,25 @@ fn within<T>(cx: &mut Context, function: &Function, work: impl FnOnce(Context) -
     let outcome = cx.session.set_for_function(settings).and_then(|()| guarded(cx, |cx| work(cx.fork())));
     (cx.session.code.definer, cx.session.code.may_copy_restricted) = outer;
     cx.session.set_for_function(&earlier).and(outcome)
+}
+
+/// Runs maintenance of a table as its owner. Its functions get no rights from whoever has asked for the maintenance, and
+/// leave nothing in that session that would run later: no setting, deferred trigger or temporary object.
+pub(crate) fn as_owner<T>(cx: &mut Context, table: &Table, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {
+    let owner = cx.session.owner_of(table);
+    let owner = cx.session.directory().is_some_and(|it| it.rules(owner).is_some()).then(|| owner.to_owned());
+    let (settings, deferred) = (cx.session.settings.layers().clone(), cx.session.deferred.mark());
+    let code = &mut cx.session.code;
+    let outer = (code.definer.clone(), std::mem::replace(&mut code.is_maintaining, true));
+    code.definer = owner.or(code.definer.take());
+    let outcome = work(cx);
+    (cx.session.code.definer, cx.session.code.is_maintaining) = outer;
+    cx.session.settings.restore(settings);
+    cx.session.add_temporary_to_path();
+    if outcome.is_ok() && cx.session.deferred.has_grown_since(&deferred) {
+        bail!(INSUFFICIENT_PRIVILEGE, "cannot fire deferred trigger within security-restricted operation");
+    }
+    outcome
 }
 
 /// Returns the value, and the rows of a set.

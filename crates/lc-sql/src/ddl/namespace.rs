@@ -48,6 +48,9 @@ pub(super) fn for_new(cx: &mut Context, name: &Name, temporary: bool) -> Result<
     lookup::check_database(cx, name)?;
     let is_own = |named: &String| named == "pg_temp" || name.schema == cx.session.temporary;
     if name.schema.as_ref().map_or_else(|| temporary || creates_in_temporary(cx), is_own) {
+        if cx.session.code.is_maintaining {
+            bail!(INSUFFICIENT_PRIVILEGE, "cannot create temporary table within security-restricted operation");
+        }
         rights::require_in_database(cx, Privileges::TEMPORARY, "temporary objects")?;
         return own_temporary(cx);
     }

@@ -98,7 +98,7 @@ impl Session {
             let scope = self.scope_of(self.txn.snapshot_in(Partitions::default(), Freshness::Local)?)?;
             let lost = self.state.schemas.unrecovered();
             self.state.unrecovered = Partitions::NONE;
-            if lost.is_empty() || self.state.process.activity.lock().is_hidden {
+            if lost.is_empty() || self.state.is_internal() {
                 return Ok(scope);
             }
             let lacks_primary = |partition| self.state.host.cluster().is_some_and(|it| it.lacks_primary(partition));

@@ -42,7 +42,7 @@ type Values = Arc<BTreeMap<String, String>>;
 
 /// The values that differ from the built-in defaults. Each layer is complete.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Layers {
+pub(crate) struct Layers {
     /// After `RESET`.
     initial: Values,
     /// After a rollback.
@@ -260,12 +260,12 @@ impl Settings {
         }
     }
 
-    pub(super) fn layers(&self) -> &Layers {
+    pub(crate) fn layers(&self) -> &Layers {
         &self.layers
     }
 
     /// Returns to the layers of a savepoint.
-    pub(super) fn restore(&mut self, layers: Layers) {
+    pub(crate) fn restore(&mut self, layers: Layers) {
         *self = Layers { reported: self.layers.reported.take(), ..layers }.into();
     }
 

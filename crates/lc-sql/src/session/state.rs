@@ -258,6 +258,11 @@ impl State {
         Ok(())
     }
 
+    /// Whether the session works for the node or for another primary, and not for a client.
+    pub fn is_internal(&self) -> bool {
+        self.process.activity.lock().is_hidden
+    }
+
     pub(super) fn application_name(&self) -> String {
         self.settings.get("application_name").unwrap_or_default().to_owned()
     }

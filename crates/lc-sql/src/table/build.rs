@@ -38,6 +38,14 @@ pub(super) fn perform(
     work: &Work,
     is_task: bool,
 ) -> Result<bool> {
+    // Tasks and repairs run in sessions that have all rights. A client's own `ALTER TABLE` keeps the client's.
+    match cx.session.is_internal() || matches!(work, Work::BuildIndex(_) | Work::CompareKeys(_)) {
+        true => crate::code::as_owner(cx, table, |cx| dispatch(cx, table, partition, work, is_task)),
+        false => dispatch(cx, table, partition, work, is_task),
+    }
+}
+
+fn dispatch(cx: &mut Context, table: &Table, partition: Partition, work: &Work, is_task: bool) -> Result<bool> {
     if let Work::BuildIndex(index) | Work::CompareKeys(index) = work
         && is_task
         && !IndexRules::bind(cx, table, index)?.is_usable

@@ -61,6 +61,10 @@ impl Deferred {
         DeferredMark { queued: self.queue.len(), passed: self.passed.len(), modes: self.modes.clone() }
     }
 
+    pub fn has_grown_since(&self, mark: &DeferredMark) -> bool {
+        self.queue.len() > mark.queued
+    }
+
     pub fn rollback_to(&mut self, mark: &DeferredMark) {
         self.queue.truncate(mark.queued);
         self.passed.truncate(mark.passed);

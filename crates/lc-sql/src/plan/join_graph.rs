@@ -187,13 +187,15 @@ impl Graph {
 
     /// The share of pairs for which joining conditions hold.
     pub fn selectivity(&self, conditions: &[usize], estimator: &Estimator) -> f64 {
-        // Conditions between the same leaves are mostly the columns of one key, and so far from independent.
+        let share_of = |it: &Condition| estimator.selectivity([&it.expr]) / estimator.selectivity(&it.derived);
+        let mut all = Vec::from_iter(conditions.iter().map(|at| &self.conditions[*at]).map(|it| (share_of(it), it)));
+        // Of a class, the weakest equality counts: the earlier joins have left only the values of its smallest column.
+        all.sort_by(|a, b| b.0.total_cmp(&a.0));
         let (mut shares, mut classes) = (BTreeMap::new(), BTreeSet::new());
-        let is_new = |condition: &&Condition| condition.class.is_none_or(|class| classes.insert(class));
-        for Condition { expr, leaves, derived, .. } in conditions.iter().map(|at| &self.conditions[*at]).filter(is_new)
-        {
-            let share = shares.entry(leaves).or_insert(1.0);
-            *share = f64::min(*share, estimator.selectivity([expr]) / estimator.selectivity(derived));
+        for (share, condition) in all.into_iter().filter(|(_, it)| it.class.is_none_or(|class| classes.insert(class))) {
+            // Conditions between the same leaves are mostly the columns of one key, and so far from independent.
+            let least = shares.entry(&condition.leaves).or_insert(1.0);
+            *least = share.min(*least);
         }
         shares.values().product()
     }

@@ -18,6 +18,8 @@ from databases import Database, unique_name
 from psycopg.pq import DiagnosticField, ExecStatus
 
 FIRST_USER_OID = 16_384
+# In Lightcone. PostgreSQL numbers the types of extensions like those of users.
+FIRST_EXTENSION_OID = 15_000
 
 
 @dataclass
@@ -74,7 +76,7 @@ def outcome(connection: psycopg.Connection, text: str, data: str = "") -> tuple[
     return {
         "tag": result.command_status,
         "names": [result.fname(column) for column in columns],
-        "types": [min(result.ftype(column), FIRST_USER_OID) for column in columns],
+        "types": [oid if oid < FIRST_EXTENSION_OID else FIRST_USER_OID for oid in map(result.ftype, columns)],
         "rows": rows if is_ordered(text) else sorted(rows, key=repr),
     }, ""
 

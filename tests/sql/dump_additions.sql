@@ -61,3 +61,26 @@ COMMENT ON TRIGGER counts ON code.notes IS 'counts edits';
 COMMENT ON POLICY edited ON code.notes IS 'only edited notes';
 COMMENT ON DOMAIN code.tag IS 'a short word';
 INSERT INTO code.notes (id, mail, place, grid) VALUES (code.uuid_nil(), 'Ann@x', ('a b', 1.5), '{{1,2},{3,4}}');
+
+CREATE SCHEMA search;
+CREATE EXTENSION pg_trgm SCHEMA search;
+CREATE EXTENSION btree_gist SCHEMA search;
+CREATE EXTENSION hstore SCHEMA search;
+CREATE EXTENSION ltree SCHEMA search;
+CREATE TABLE search.pages (
+    id int, title text, language regconfig DEFAULT 'german', tags text[], data jsonb, more search.hstore, path search.ltree,
+    words tsvector GENERATED ALWAYS AS (to_tsvector('english', title)) STORED, wanted tsquery, rule jsonpath,
+    flags bit(3) DEFAULT B'010', price money, address macaddr, place point, during tstzrange,
+    CONSTRAINT apart EXCLUDE USING gist (id WITH =, during WITH &&) WHERE (id > 0) DEFERRABLE
+);
+CREATE INDEX ON search.pages USING gin (words, tags) WITH (fastupdate = off);
+CREATE INDEX ON search.pages USING gin (data jsonb_path_ops);
+CREATE INDEX ON search.pages USING gist (title search.gist_trgm_ops (siglen = 32));
+CREATE INDEX ON search.pages USING gist (path);
+CREATE INDEX ON search.pages USING brin (id);
+INSERT INTO search.pages (id, title, tags, data, more, path, wanted, rule, price, address, place, during) VALUES
+    (1, 'Fat cats', '{a}', '{"a": 1}', 'a=>1', 'a.b', 'a & !b', '$.a ? (@ > 1)', 12.5, '08002b010203', '(1,2)', '[2024-01-01,)');
+CREATE MATERIALIZED VIEW search.titles AS SELECT id, title FROM search.pages WHERE path OPERATOR(search.<@) 'a';
+CREATE UNIQUE INDEX ON search.titles (id);
+CREATE MATERIALIZED VIEW search.unfilled AS SELECT count(*) FROM search.titles WITH NO DATA;
+COMMENT ON MATERIALIZED VIEW search.titles IS 'below a';

@@ -47,7 +47,7 @@ def contents(database: Database) -> dict[str, list]:
     """The rows of each table, view and sequence, with hidden columns."""
     query = """SELECT format('SELECT %s FROM %s', string_agg(quote_ident(attname), ', ' ORDER BY attnum), oid::regclass)
         FROM pg_class LEFT JOIN pg_attribute ON attrelid = oid AND attnum > 0 AND NOT attisdropped AND attname <> 'log_cnt'
-        WHERE oid >= 16384 AND relkind IN ('r', 'v', 'S') GROUP BY oid"""
+        WHERE oid >= 16384 AND relkind IN ('r', 'v', 'm', 'S') AND relispopulated GROUP BY oid"""
     with database.connect() as connection:
         return {text: sorted(outcome(connection, text)[0]["rows"], key=repr) for (text,) in connection.execute(query)}
 

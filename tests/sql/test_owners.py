@@ -114,6 +114,11 @@ SCRIPTS = {
         admin: CREATE INDEX ON t (hidden(n, 'SET search_path = elsewhere'))
         admin: SHOW search_path
         admin: CREATE INDEX CONCURRENTLY ON t (n) WHERE hidden(n, 'TABLE public.secret') = 1
+        ann: CREATE MATERIALIZED VIEW reads AS SELECT public.run('TABLE public.secret') WITH NO DATA
+        ann: CREATE MATERIALIZED VIEW sets AS SELECT public.run('SET search_path = elsewhere'), current_user = '{ann}' AS is_own
+        admin: REFRESH MATERIALIZED VIEW reads
+        admin: REFRESH MATERIALIZED VIEW sets
+        admin: SELECT is_own, current_setting('search_path') FROM sets
     """,
     "set role": """
         admin: CREATE TABLE t (id int); GRANT SELECT ON t TO {ann}; GRANT CREATE ON SCHEMA public TO {team}

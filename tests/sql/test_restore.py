@@ -78,6 +78,21 @@ def test_restored_tables_keep_their_triggers_types_and_policies(node):
     assert failure(connect(node), f"RESTORE TABLE t {before} INTO older") == "42704"
 
 
+def test_a_restored_table_needs_the_extensions_of_its_indexes(node):
+    client = connect(node)
+    client.execute("CREATE EXTENSION pg_trgm; CREATE TABLE t AS SELECT 'word' AS s; CREATE INDEX ON t USING gin (s gin_trgm_ops)")
+    client.execute("CREATE MATERIALIZED VIEW v AS TABLE t")
+    before = as_of(moment())
+    client.execute(f"RESTORE TABLE t {before} INTO old")
+    assert value(client, "SELECT s FROM old WHERE s LIKE '%ord%'") == "word"
+    assert failure(client, f"RESTORE TABLE v {before} INTO w") == "42809"
+    connect(node, "postgres").execute(f"RESTORE DATABASE shop {before} INTO copy")
+    connect(node, "copy").execute("INSERT INTO t VALUES ('more'); REFRESH MATERIALIZED VIEW v")
+    assert value(connect(node, "copy"), "SELECT count(*) FROM v") == 2
+    client.execute("DROP EXTENSION pg_trgm CASCADE")
+    assert failure(client, f"RESTORE TABLE t {before} INTO older") == "42704"
+
+
 @pytest.mark.short
 def test_a_dropped_table_returns_with_its_rows_types_sequence_and_grants(node):
     client = connect(node)

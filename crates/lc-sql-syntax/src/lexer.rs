@@ -9,7 +9,7 @@ use lc_sql_types::{Error, Result, SqlState};
 pub use self::normalize::normalize;
 use crate::ast::Pos;
 use crate::budget::Budget;
-use crate::{syntax_error, unsupported};
+use crate::syntax_error;
 
 /// Enough for an `INSERT` of a million values.
 const TOKENS_MAX: usize = 2_500_000;
@@ -164,8 +164,7 @@ impl Lexer<'_> {
     fn token(&mut self, lower: &str) -> Result<Kind> {
         match lower.as_bytes()[self.at..] {
             [] => Ok(Kind::End),
-            [b'\'' | b'"', ..] | [b'e', b'\'', ..] | [b'u', b'&', b'\'' | b'"', ..] => self.quoted(),
-            [b'b' | b'x', b'\'', ..] => Err(unsupported("a bit string", self.pos(self.at))),
+            [b'\'' | b'"', ..] | [b'e' | b'b' | b'x', b'\'', ..] | [b'u', b'&', b'\'' | b'"', ..] => self.quoted(),
             [b'0'..=b'9', ..] | [b'.', b'0'..=b'9', ..] => self.number(),
             [b'$', b'0'..=b'9', ..] => {
                 self.at += 1;

@@ -3,7 +3,9 @@
 use crate::array::{check_dimensions, shaped};
 use crate::numeric::{Rounding, SCALE_MAX};
 use crate::text::{char_from_byte, char_to_byte};
-use crate::{Dimension, Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time};
+use crate::{
+    Dimension, Encoding, Environment, Error, Inet, Interval, Numeric, Result, TimeTz, Type, TypeKind, Value, time,
+};
 
 const NEGATIVE: u16 = 0x4000;
 const NAN: u16 = 0xc000;
@@ -11,7 +13,7 @@ const INFINITY: u16 = 0xd000;
 const NEGATIVE_INFINITY: u16 = 0xf000;
 const JSONB_VERSION: u8 = 1;
 
-fn invalid(ty: Type) -> Error {
+pub(crate) fn invalid(ty: Type) -> Error {
     error!(INVALID_BINARY_REPRESENTATION, "incorrect binary data format for type {ty}")
 }
 
@@ -25,6 +27,9 @@ impl Value {
 
     /// Appends the binary form, which is empty for NULL.
     pub fn write_binary(&self, ty: Type, env: &dyn Environment, out: &mut Vec<u8>) -> Result<()> {
+        if let Some(form) = ty.form().filter(|_| !self.is_null()) {
+            return (form.write)(self, ty, env, out);
+        }
         match self {
             Value::Null => {}
             Value::Bool(truth) => out.push((*truth).into()),
@@ -92,7 +97,7 @@ impl Value {
         env.style().encoding.encode_from(start, out)
     }
 
-    fn write_with_length(&self, ty: Type, env: &dyn Environment, out: &mut Vec<u8>) -> Result<()> {
+    pub(crate) fn write_with_length(&self, ty: Type, env: &dyn Environment, out: &mut Vec<u8>) -> Result<()> {
         let start = out.len() + 4;
         out.extend([0; 4]);
         self.write_binary(ty, env, out)?;
@@ -120,10 +125,10 @@ fn write_numeric(number: &Numeric, out: &mut Vec<u8>) {
     out.extend(header.into_iter().chain(groups).flat_map(u16::to_be_bytes));
 }
 
-struct Reader<'a>(&'a [u8]);
+pub(crate) struct Reader<'a>(pub &'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take<const N: usize>(&mut self) -> Result<[u8; N]> {
+    pub(crate) fn take<const N: usize>(&mut self) -> Result<[u8; N]> {
         let (first, rest) = self
             .0
             .split_first_chunk()
@@ -132,20 +137,28 @@ impl<'a> Reader<'a> {
         Ok(*first)
     }
 
-    fn rest(&mut self) -> &'a [u8] {
+    pub(crate) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.0)
     }
 
-    fn u16(&mut self) -> Result<u16> {
+    pub(crate) fn u16(&mut self) -> Result<u16> {
         self.take().map(u16::from_be_bytes)
     }
 
-    fn i32(&mut self) -> Result<i32> {
+    pub(crate) fn i32(&mut self) -> Result<i32> {
         self.take().map(i32::from_be_bytes)
     }
 
-    fn i64(&mut self) -> Result<i64> {
+    pub(crate) fn i64(&mut self) -> Result<i64> {
         self.take().map(i64::from_be_bytes)
+    }
+
+    /// A text that is not empty, and the zero byte after it.
+    pub(crate) fn terminated_text(&mut self, ty: Type, encoding: Encoding) -> Result<String> {
+        let end = self.0.iter().position(|byte| *byte == 0).filter(|end| *end > 0).ok_or_else(|| invalid(ty))?;
+        let text = encoding.decode(&self.0[..end])?.into_owned();
+        self.0 = &self.0[end + 1..];
+        Ok(text)
     }
 
     fn time(&mut self) -> Result<i64> {
@@ -153,6 +166,9 @@ impl<'a> Reader<'a> {
     }
 
     fn value(&mut self, ty: Type, env: &dyn Environment) -> Result<Value> {
+        if let Some(form) = ty.form() {
+            return (form.read)(self, ty, env);
+        }
         Ok(match ty {
             Type::BOOL => (self.take()? != [0]).into(),
             Type::CHAR => char_from_byte(self.take::<1>()?[0]),
@@ -249,7 +265,7 @@ impl<'a> Reader<'a> {
         Value::record(fields.clone(), values.collect::<Result<_>>()?)
     }
 
-    fn with_length(&mut self, ty: Type, env: &dyn Environment) -> Result<Value> {
+    pub(crate) fn with_length(&mut self, ty: Type, env: &dyn Environment) -> Result<Value> {
         match self.i32()? {
             -1 => Ok(Value::Null),
             length => Value::from_binary(self.0.split_off(..length as usize).ok_or_else(|| invalid(ty))?, ty, env),

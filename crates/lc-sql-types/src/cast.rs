@@ -3,6 +3,7 @@
 use crate::json::document::Document;
 use crate::text::{char_from_byte, char_to_byte};
 use crate::time::{self, DAY};
+use crate::types::{bits, hstore, money};
 use crate::value::{mistyped, unpadded};
 use crate::{Environment, Error, Interval, Json, Numeric, Result, TimeTz, Type, Value, Volatility, Zone};
 
@@ -89,6 +90,12 @@ fn rule(from: Type, to: Type) -> Option<(Coercion, Method)> {
         (Type::CITEXT, Type::TEXT | Type::VARCHAR) => (Implicit, ThroughText),
         (Type::BOOL | Type::INET, Type::CITEXT) => (Assignment, Other),
         (_, Type::CITEXT) if from.is_string() => (Assignment, ThroughText),
+        (Type::BIT | Type::VARBIT, Type::BIT | Type::VARBIT) => (Implicit, Unchanged),
+        (Type::BIT, Type::INT4 | Type::INT8) | (Type::INT4 | Type::INT8, Type::BIT) => (Explicit, Other),
+        (Type::INT4 | Type::INT8 | Type::NUMERIC, Type::MONEY) | (Type::MONEY, Type::NUMERIC) => (Assignment, Other),
+        (Type::HSTORE, Type::JSONB) => (Explicit, Unchanged),
+        (Type::HSTORE, Type::JSON) => (Explicit, Other),
+        (_, Type::HSTORE) if from == Type::TEXT.array() => (Explicit, Other),
         (Type::XID8, Type::XID) => (Explicit, Other),
         _ if to == Type::CITEXT => (Assignment, ThroughText),
         _ if to.is_string() => (Assignment, ThroughText),
@@ -126,7 +133,7 @@ impl Cast {
     /// Stable if the result depends on settings or on the schema.
     pub fn volatility(&self) -> Volatility {
         let (from, to) = elements(self.from, self.to).unwrap_or((self.from, self.to));
-        let varies = |ty: Type| matches!(ty.category(), 'D' | 'T' | 'E' | 'A' | 'P' | 'C') || ty.is_reg();
+        let varies = |ty: Type| matches!(ty.category(), 'D' | 'T' | 'E' | 'A' | 'P' | 'C' | 'R') || ty.is_reg();
         let stable = match self.method {
             Method::ThroughText => varies(to) || (varies(from) && !matches!(from, Type::TIME | Type::TIMETZ)),
             Method::Time | Method::ComparedDate => {
@@ -169,7 +176,7 @@ impl Value {
 pub(crate) fn fits(integer: i64, ty: Type) -> bool {
     match ty {
         Type::INT4 => i32::try_from(integer).is_ok(),
-        Type::INT8 => true,
+        Type::INT8 | Type::MONEY => true,
         Type::INT2 => i16::try_from(integer).is_ok(),
         _ => u32::try_from(integer).is_ok(),
     }
@@ -257,6 +264,13 @@ fn convert_fields(value: &Value, to: Type, env: &dyn Environment) -> Result<Valu
 
 fn convert_other(value: Value, from: Type, to: Type, env: &dyn Environment) -> Result<Value> {
     match (value, to) {
+        (Value::Text(text), _) if from == Type::BIT => bits::to_integer(&text, to),
+        (Value::Int(x), Type::BIT) => Ok(bits::from_integer(x, 1)),
+        (Value::Int(x), Type::MONEY) => money::from_numeric(&x.into()),
+        (Value::Numeric(x), Type::MONEY) => money::from_numeric(&x),
+        (Value::Int(cents), Type::NUMERIC) => Ok(Numeric::new(cents.into(), 2).into()),
+        (Value::Jsonb(json), Type::JSON) => json.to_text(false).map(Value::from),
+        (array, Type::HSTORE) => hstore::from_array(&array),
         (Value::Text(text), Type::BPCHAR) => Ok(Value::Padded(text)),
         (Value::Text(text), Type::INT4) => Ok(i64::from(char_to_byte(&text) as i8).into()),
         (Value::Text(text), _) => Value::from_text(&text, to, env),

@@ -10,6 +10,16 @@ pub trait Environment {
     fn time_zone(&self) -> Zone;
     /// The settings that affect text forms.
     fn style(&self) -> Style;
+    /// Another setting, if it has a value.
+    fn setting(&self, _name: &str) -> Option<&str> {
+        None
+    }
+
+    /// Whether the database has created an extension.
+    fn has_extension(&self, _name: &str) -> bool {
+        true
+    }
+
     /// A time in microseconds since 1970.
     fn unix_micros(&self, moment: Moment) -> i64;
     /// 64 random bits. They must be unpredictable, because UUIDs are made of them.

@@ -19,13 +19,17 @@ pub(crate) mod number_template;
 mod series;
 mod statistics;
 pub(crate) mod strings;
+pub(crate) mod unicode;
 mod uuids;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::LazyLock;
 
-use crate::{Collation, Comparison, Environment, Error, Letters, Result, Signature, Type, Value};
+use crate::types::{bits, hstore, ltree, macaddr, money, point, range};
+use crate::{
+    Collation, Comparison, Environment, Error, Letters, Result, Signature, Type, Value, jsonpath, search, trigrams,
+};
 
 /// One overload of a built-in function, operator or aggregate.
 pub struct Function {
@@ -132,6 +136,11 @@ impl Function {
         }
     }
 
+    /// The extension that has this operator in PostgreSQL.
+    pub fn extension_of_operator(&self) -> Option<&'static str> {
+        self.extension.or_else(|| self.signature.args.iter().find_map(|ty| ty.extension()))
+    }
+
     /// Which comparison this is, if it is an operator that only tests [`Value::cmp`].
     pub fn comparison(&self) -> Option<Comparison> {
         Comparison::from_symbol(self.signature.name)
@@ -154,12 +163,12 @@ impl fmt::Debug for Function {
 
 /// The overloads that share one body. They are strict and immutable unless marked otherwise.
 #[derive(Clone, Copy)]
-struct Definition {
+pub(crate) struct Definition {
     /// Names and operator symbols, separated by spaces.
     names: &'static str,
     /// [Signatures](Signature::parse) without the name, separated by semicolons.
     signatures: &'static str,
-    /// The types that `$` stands for, separated by spaces.
+    /// The types that `$` stands for, separated by spaces. `#` is the type of the bounds of such a range.
     over: &'static str,
     strict: bool,
     volatility: Volatility,
@@ -170,7 +179,7 @@ const fn define(names: &'static str, signatures: &'static str, body: Body) -> De
     Definition { names, signatures, over: "", strict: true, volatility: Volatility::Immutable, body }
 }
 
-const fn scalar(
+pub(crate) const fn scalar(
     names: &'static str,
     signatures: &'static str,
     body: fn(&Call, &[Value]) -> Result<Value>,
@@ -178,24 +187,32 @@ const fn scalar(
     define(names, signatures, Body::Scalar(body))
 }
 
-const fn set(names: &'static str, signatures: &'static str, body: fn(&Call, &[Value]) -> Result<Rows>) -> Definition {
+pub(crate) const fn set(
+    names: &'static str,
+    signatures: &'static str,
+    body: fn(&Call, &[Value]) -> Result<Rows>,
+) -> Definition {
     define(names, signatures, Body::Set(body))
 }
 
-const fn aggregate(names: &'static str, signatures: &'static str, start: fn() -> Box<dyn Accumulator>) -> Definition {
+pub(crate) const fn aggregate(
+    names: &'static str,
+    signatures: &'static str,
+    start: fn() -> Box<dyn Accumulator>,
+) -> Definition {
     define(names, signatures, Body::Aggregate(start))
 }
 
 impl Definition {
-    const fn over(self, over: &'static str) -> Definition {
+    pub const fn over(self, over: &'static str) -> Definition {
         Definition { over, ..self }
     }
 
-    const fn takes_nulls(self) -> Definition {
+    pub const fn takes_nulls(self) -> Definition {
         Definition { strict: false, ..self }
     }
 
-    const fn stable(self) -> Definition {
+    pub const fn stable(self) -> Definition {
         Definition { volatility: Volatility::Stable, ..self }
     }
 
@@ -208,28 +225,28 @@ const INTEGERS: &str = "int2 int4 int8";
 const FLOATS: &str = "float4 float8";
 
 #[inline]
-fn ok(result: impl Into<Value>) -> Result<Value> {
+pub(crate) fn ok(result: impl Into<Value>) -> Result<Value> {
     Ok(result.into())
 }
 
-fn count(count: usize) -> Result<Value> {
+pub(crate) fn count(count: usize) -> Result<Value> {
     ok(count as i64)
 }
 
 /// A string that may have grown beyond the limit.
-fn checked_text(text: String) -> Result<Value> {
+pub(crate) fn checked_text(text: String) -> Result<Value> {
     crate::value::check_size(text.len()).map(|()| text.into())
 }
 
-fn text_or<'a>(args: &'a [Value], index: usize, default: &'a str) -> Result<&'a str> {
+pub(crate) fn text_or<'a>(args: &'a [Value], index: usize, default: &'a str) -> Result<&'a str> {
     args.get(index).map_or(Ok(default), Value::as_str)
 }
 
-fn int_or(args: &[Value], index: usize, default: i64) -> Result<i64> {
+pub(crate) fn int_or(args: &[Value], index: usize, default: i64) -> Result<i64> {
     args.get(index).map_or(Ok(default), Value::as_int)
 }
 
-fn bool_or(args: &[Value], index: usize, default: bool) -> Result<bool> {
+pub(crate) fn bool_or(args: &[Value], index: usize, default: bool) -> Result<bool> {
     args.get(index).map_or(Ok(default), Value::as_bool)
 }
 
@@ -238,7 +255,7 @@ fn column(values: impl Iterator<Item = Result<Value>> + Send + 'static) -> Resul
 }
 
 /// A row for each element of an array, and none for NULL.
-fn unnest(array: Value) -> Result<Rows> {
+pub(crate) fn unnest(array: Value) -> Result<Rows> {
     column(
         (0..).map_while(move |index| {
             array.non_null()?.as_array().map(|array| array.items.get(index).cloned()).transpose()
@@ -271,9 +288,25 @@ static REGISTRY: LazyLock<Registry> = LazyLock::new(|| {
         series::TABLE,
         statistics::TABLE,
         strings::TABLE,
+        unicode::TABLE,
+        bits::TABLE,
+        macaddr::TABLE,
+        money::TABLE,
+        point::TABLE,
+        range::TABLE,
+        jsonpath::TABLE,
+        search::TABLE,
     ];
     let (mut registry, mut oid) = (Registry::default(), FIRST_OID);
-    let extensions = [("citext", citext::TABLE), ("pgcrypto", crypto::TABLE), ("uuid-ossp", uuids::TABLE)];
+    let extensions = [
+        ("citext", citext::TABLE),
+        ("pgcrypto", crypto::TABLE),
+        ("uuid-ossp", uuids::TABLE),
+        ("hstore", hstore::TABLE),
+        ("ltree", ltree::TABLE),
+        ("pg_trgm", trigrams::TABLE),
+        ("unaccent", unicode::UNACCENT_TABLE),
+    ];
     let all = tables.map(|table| (None, table)).into_iter().chain(extensions.map(|(name, table)| (Some(name), table)));
     let all = all.flat_map(|(extension, table)| table.iter().map(move |definition| (extension, definition)));
     for (extension, &Definition { names, signatures, over, strict, volatility, body }) in all {
@@ -335,6 +368,9 @@ pub fn parameter_names(function: &str) -> &'static [(&'static str, Option<&'stat
             ("null_value_treatment", Some("use_json_null")),
         ],
         "jsonb_insert" => &[("jsonb_in", None), ("path", None), ("replacement", None), ("insert_after", Some("f"))],
+        _ if function.starts_with("jsonb_path_") => {
+            &[("target", None), ("path", None), ("vars", Some("{}")), ("silent", Some("f"))]
+        }
         _ => &[],
     }
 }

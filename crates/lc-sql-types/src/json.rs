@@ -96,14 +96,25 @@ impl Json {
         Ok(self.into())
     }
 
+    /// The member of an object.
+    pub(crate) fn member(&self, key: &str) -> Option<&Json> {
+        let Json::Object(members) = self else { return None };
+        search(members, key).ok().map(|place| &members[place].1)
+    }
+
+    /// The texts for which the operator `?` holds.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &str> {
+        let all = self.children().chain(self.is_scalar().then_some(("", self)));
+        all.filter_map(move |(key, child)| match (self, child) {
+            (Json::Object(_), _) => Some(key),
+            (_, Json::String(text)) => Some(&**text),
+            _ => None,
+        })
+    }
+
     /// The operator `?`.
     pub(crate) fn has_key(&self, key: &str) -> bool {
-        let is_key = |json: &Json| matches!(json, Json::String(text) if text == key);
-        match self {
-            Json::Object(members) => search(members, key).is_ok(),
-            Json::Array(items) => items.iter().any(is_key),
-            _ => is_key(self),
-        }
+        if let Json::Object(_) = self { self.member(key).is_some() } else { self.keys().any(|own| own == key) }
     }
 
     /// The operator `@>`.

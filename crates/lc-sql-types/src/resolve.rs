@@ -43,7 +43,8 @@ impl Signature {
     pub(crate) fn parse_for(text: &'static str, variable: &str) -> Signature {
         let ty = |word: &str| {
             let name = word.trim_matches([' ', '?', '.', '[', ']', '"']);
-            Type::from_name(if name == "$" { variable } else { name })
+            Type::from_name(if matches!(name, "$" | "#") { variable } else { name })
+                .and_then(|ty| if name == "#" { ty.subtype() } else { Some(ty) })
                 .map(|ty| if word.contains('[') { ty.array() } else { ty })
         };
         let read = || {
@@ -170,12 +171,13 @@ const CAST_HINT: &str = "You might need to add explicit type casts.";
 
 /// Chooses the overload of a prefix or binary operator.
 pub fn resolve_operator(symbol: &str, args: &[Type], env: &dyn Environment) -> Result<Resolved<&'static Function>> {
-    let operators = crate::functions::operators_named(symbol);
+    let exists = |operator: &&Function| operator.extension.is_none_or(|name| env.has_extension(name));
+    let operators = crate::functions::operators_named(symbol).iter().filter(exists);
     let assumed = match *args {
         [Type::UNKNOWN, known] | [known, Type::UNKNOWN] => &[known, known][..],
         _ => args,
     };
-    if let Some(exact) = operators.iter().find(|operator| operator.signature.args == assumed) {
+    if let Some(exact) = operators.clone().find(|operator| operator.signature.args == assumed) {
         return Ok(Resolved { function: exact, args: assumed.to_vec(), result: exact.signature.result });
     }
     let call = || {
@@ -183,8 +185,9 @@ pub fn resolve_operator(symbol: &str, args: &[Type], env: &dyn Environment) -> R
         words.insert(args.len() / 2, symbol.to_owned());
         words.join(" ")
     };
+    let operators = Vec::from_iter(operators);
     match best_matches(&operators.iter().map(|operator| &operator.signature).collect::<Vec<_>>(), args)[..] {
-        [only] => operators[only].signature.instantiate(&operators[only], args),
+        [only] => operators[only].signature.instantiate(operators[only], args),
         [] => Err(error!(UNDEFINED_FUNCTION, "operator does not exist: {}", call()).with_hint(CAST_HINT)),
         _ => Err(error!(AMBIGUOUS_FUNCTION, "operator is not unique: {}", call()).with_hint(CAST_HINT)),
     }

@@ -18,12 +18,20 @@ pub enum RuleSet {
     RegularExpressions,
     /// The meaning of names such as `MSK`.
     ZoneAbbreviations,
+    /// The tokens, stop words and stems of text search.
+    TextSearch,
 }
 
 impl RuleSet {
     /// All of them.
-    pub const ALL: &[RuleSet] =
-        &[Self::TimeZones, Self::Unicode, Self::Collations, Self::RegularExpressions, Self::ZoneAbbreviations];
+    pub const ALL: &[RuleSet] = &[
+        Self::TimeZones,
+        Self::Unicode,
+        Self::Collations,
+        Self::RegularExpressions,
+        Self::ZoneAbbreviations,
+        Self::TextSearch,
+    ];
 
     /// The name under which indexes store the version.
     pub fn name(self) -> &'static str {
@@ -33,6 +41,7 @@ impl RuleSet {
             Self::Collations => "collations",
             Self::RegularExpressions => "regular expressions",
             Self::ZoneAbbreviations => "time zone abbreviations",
+            Self::TextSearch => "text search",
         }
     }
 
@@ -45,6 +54,7 @@ impl RuleSet {
             // A test compares the first number with the library's.
             Self::Collations => concat!("2.4/", icu_collator_data::cldr_tag!()).to_owned(),
             Self::RegularExpressions | Self::ZoneAbbreviations => "2".to_owned(),
+            Self::TextSearch => "1".to_owned(),
         }
     }
 
@@ -53,7 +63,7 @@ impl RuleSet {
         match self {
             Self::TimeZones => "2026f",
             Self::Unicode => "17.0.0",
-            Self::Collations => "none",
+            Self::Collations | Self::TextSearch => "none",
             Self::RegularExpressions | Self::ZoneAbbreviations => "1",
         }
     }
@@ -70,8 +80,12 @@ impl RuleSet {
             ("timezone", [Type::TEXT, _]) | ("date_trunc" | "make_timestamptz", [_, _, .., Type::TEXT]) => {
                 &[Self::TimeZones, Self::ZoneAbbreviations]
             }
-            ("lower" | "upper" | "initcap" | "~~*" | "!~~*", _) => &[Self::Unicode],
+            (
+                "lower" | "upper" | "initcap" | "~~*" | "!~~*" | "normalize" | "is_normalized",
+                [Type::TEXT | Type::BPCHAR | Type::NAME | Type::CITEXT, ..],
+            ) => &[Self::Unicode],
             ("~" | "!~" | "~*" | "!~*" | "substring", [_, Type::TEXT, ..]) | ("similar_to_escape", _) => PATTERNS,
+            (_, [Type::REGCONFIG | Type::REGDICTIONARY, ..]) => &[Self::TextSearch, Self::Unicode],
             _ if name.starts_with("regexp_") => PATTERNS,
             _ => &[],
         }

@@ -1,7 +1,7 @@
 //! The text forms of values.
 
 pub(crate) mod bytea;
-mod containers;
+pub(crate) mod containers;
 
 use std::fmt::LowerExp;
 use std::io::Write;
@@ -66,6 +66,9 @@ pub(crate) fn char_to_byte(text: &str) -> u8 {
 impl Value {
     /// Reads the text form.
     pub fn from_text(text: &str, ty: Type, env: &dyn Environment) -> Result<Value> {
+        if let Some(form) = ty.form() {
+            return (form.parse)(text, ty, env);
+        }
         Ok(match ty {
             Type::TEXT | Type::VARCHAR | Type::UNKNOWN | Type::ACLITEM | Type::REFCURSOR | Type::CSTRING => text.into(),
             Type::CITEXT => Value::Folded(text.into()),
@@ -135,6 +138,9 @@ impl Value {
 
     /// The text form, which is empty for NULL.
     pub fn to_text(&self, ty: Type, env: &dyn Environment) -> Result<String> {
+        if let Some(form) = ty.form().filter(|_| !self.is_null()) {
+            return (form.print)(self, ty, env);
+        }
         Ok(match self {
             Value::Null => String::new(),
             Value::Bool(truth) => if *truth { "t" } else { "f" }.to_owned(),

@@ -1,5 +1,14 @@
 //! The types, with the oids and names that PostgreSQL gives them.
 
+pub(crate) mod bits;
+pub(crate) mod form;
+pub(crate) mod hstore;
+pub(crate) mod ltree;
+pub(crate) mod macaddr;
+pub(crate) mod money;
+pub(crate) mod point;
+pub(crate) mod range;
+
 use std::fmt;
 
 use crate::Environment;
@@ -121,6 +130,26 @@ types! {
     ANYCOMPATIBLE 5077 0 "anycompatible" "anycompatible" 4 'P';
     ANYCOMPATIBLEARRAY 5078 0 "anycompatiblearray" "anycompatiblearray" -1 'P';
     CITEXT 15000 15001 "citext" "citext" -1 'S';
+    POINT 600 1017 "point" "point" 16 'G';
+    MONEY 790 791 "money" "money" 8 'N';
+    MACADDR 829 1040 "macaddr" "macaddr" 6 'U';
+    BIT 1560 1561 "bit" "bit" -1 'V';
+    VARBIT 1562 1563 "varbit" "bit varying" -1 'V';
+    TSVECTOR 3614 3643 "tsvector" "tsvector" -1 'U';
+    TSQUERY 3615 3645 "tsquery" "tsquery" -1 'U';
+    REGCONFIG 3734 3735 "regconfig" "regconfig" 4 'N';
+    REGDICTIONARY 3769 3770 "regdictionary" "regdictionary" 4 'N';
+    INT4RANGE 3904 3905 "int4range" "int4range" -1 'R';
+    NUMRANGE 3906 3907 "numrange" "numrange" -1 'R';
+    TSRANGE 3908 3909 "tsrange" "tsrange" -1 'R';
+    TSTZRANGE 3910 3911 "tstzrange" "tstzrange" -1 'R';
+    DATERANGE 3912 3913 "daterange" "daterange" -1 'R';
+    INT8RANGE 3926 3927 "int8range" "int8range" -1 'R';
+    JSONPATH 4072 4073 "jsonpath" "jsonpath" -1 'U';
+    HSTORE 15002 15003 "hstore" "hstore" -1 'U';
+    LTREE 15004 15005 "ltree" "ltree" -1 'U';
+    LQUERY 15006 15007 "lquery" "lquery" -1 'U';
+    LTXTQUERY 15008 15009 "ltxtquery" "ltxtquery" -1 'U';
 }
 
 impl Type {
@@ -167,7 +196,11 @@ impl Type {
 
     /// The extension without which a built-in type has no name.
     pub fn extension(self) -> Option<&'static str> {
-        (self.base() == Type::CITEXT).then_some("citext")
+        match self.base() {
+            Type::CITEXT | Type::HSTORE | Type::LTREE => Some(self.name()),
+            Type::LQUERY | Type::LTXTQUERY => Some("ltree"),
+            _ => None,
+        }
     }
 
     /// The array of this type. As in PostgreSQL, the array of an array is the same type.
@@ -221,7 +254,14 @@ impl Type {
     pub fn is_preferred(self) -> bool {
         matches!(
             self,
-            Type::BOOL | Type::TEXT | Type::OID | Type::FLOAT8 | Type::INET | Type::TIMESTAMPTZ | Type::INTERVAL
+            Type::BOOL
+                | Type::TEXT
+                | Type::OID
+                | Type::FLOAT8
+                | Type::INET
+                | Type::TIMESTAMPTZ
+                | Type::INTERVAL
+                | Type::VARBIT
         )
     }
 
@@ -288,6 +328,7 @@ impl Type {
     /// True if values can be sorted, grouped and indexed.
     pub fn is_ordered(self) -> bool {
         !matches!(self.base(), Type::JSON | Type::VOID | Type::XID | Type::ACLITEM | Type::REFCURSOR)
+            && !matches!(self.base(), Type::POINT | Type::JSONPATH | Type::LQUERY | Type::LTXTQUERY)
     }
 }
 

@@ -46,7 +46,8 @@ impl Type {
         Ok(match (self.base(), modifiers) {
             (_, []) => -1,
             (Type::VARCHAR | Type::BPCHAR, [length @ 1..=LENGTH_MAX]) => length + BIAS,
-            (Type::VARCHAR | Type::BPCHAR, _) => {
+            (Type::BIT | Type::VARBIT, [length @ 1..=LENGTH_MAX]) => *length,
+            (Type::VARCHAR | Type::BPCHAR | Type::BIT | Type::VARBIT, _) => {
                 bail!(INVALID_PARAMETER_VALUE, "length for type {self} must be between 1 and {LENGTH_MAX}")
             }
             (Type::NUMERIC, [precision]) => self.typmod(&[*precision, 0])?,
@@ -67,6 +68,7 @@ impl Type {
     pub fn modifiers(self, typmod: i32) -> Vec<i32> {
         match self.base() {
             Type::VARCHAR | Type::BPCHAR if typmod > BIAS => vec![typmod - BIAS],
+            Type::BIT | Type::VARBIT if typmod > 0 => vec![typmod],
             Type::NUMERIC if typmod >= BIAS => <[i32; 2]>::from(precision_and_scale(typmod)).to_vec(),
             ty if ty.has_seconds() && typmod >= 0 && typmod & 0xffff != ANY_PRECISION => vec![typmod & 0xffff],
             _ => Vec::new(),
@@ -79,6 +81,8 @@ impl Type {
         let numbers = if numbers.is_empty() { String::new() } else { format!("({})", numbers.join(",")) };
         let mut name = match (self.base(), field_names(typmod)) {
             (Type::BPCHAR, _) if typmod < 0 => "bpchar".to_owned(),
+            // Without quotes, it would mean `bit(1)`.
+            (Type::BIT, _) if typmod < 0 => "\"bit\"".to_owned(),
             (Type::INTERVAL, Some((first, last))) if first == last => format!("interval {first}"),
             (Type::INTERVAL, Some((first, last))) => format!("interval {first} to {last}"),
             (base, _) => base.to_string(),
@@ -104,6 +108,7 @@ impl Value {
         let length = usize::try_from(typmod.saturating_sub(BIAS)).unwrap_or(0);
         Ok(match &self {
             _ if typmod < 0 => self,
+            Value::Text(text) if ty.category() == 'V' => crate::types::bits::fit(text, ty, typmod as usize, explicit)?,
             Value::Text(text) if text.len() <= length => self,
             Value::Text(text) | Value::Padded(text) => {
                 let (count, padded) = (text.chars().count(), ty == Type::BPCHAR);

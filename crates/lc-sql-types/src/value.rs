@@ -15,7 +15,8 @@ pub(crate) const DEPTH_MAX: usize = 500;
 /// A value of any type: 24 bytes, and cheap to clone.
 ///
 /// `Eq`, `Ord` and `Hash` are those of `GROUP BY` and `ORDER BY`: NULL equals NULL and sorts last, `1.0` equals
-/// `1.00`. They need no [`Type`], and hold across the types that share a variant.
+/// `1.00`. They need no [`Type`], and hold across the types that share a variant. `types/form.rs` lists further types
+/// that borrow one.
 #[derive(Clone, Debug, Default)]
 pub enum Value {
     /// NULL of any type.

@@ -65,6 +65,8 @@ pub(crate) struct Dependencies {
     pub primary_keys: BTreeSet<Oid>,
     /// The calls of users' functions, each with its position and the function or its extension.
     pub calls: Vec<(u32, Oid)>,
+    /// Those whose functions and operators it uses.
+    pub extensions: BTreeSet<Oid>,
     /// The string literals that became values of other types, with their positions.
     pub literals: Vec<(u32, Type, Value)>,
 }
@@ -191,6 +193,13 @@ impl<'a, 'c> Binder<'a, 'c> {
             }
             ast::Statement::Call(call) => self.in_level(&None, |binder| binder.procedure_call(call)),
             ast::Statement::Do(body) => self.anonymous_block(body),
+            ast::Statement::ViewQuery(oid) => {
+                let view = self.cx.schema.table(*oid).and_then(|table| table.as_view());
+                let view = view
+                    .ok_or_else(|| error!(SERIALIZATION_FAILURE, "the materialized view is newer than the snapshot"))?;
+                self.in_level(&None, |binder| binder.expand_view(&view))
+                    .map(|(node, range)| Relation::new(node, range.columns))
+            }
             ast::Statement::ImportSnapshot(id) => {
                 // With a plan, it runs on the node that has run the same kind of transaction for the exporter.
                 let call = self.built_in("_pg_import_snapshot", vec![Expr::constant(id.as_str(), Type::TEXT)]);

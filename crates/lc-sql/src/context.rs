@@ -56,6 +56,14 @@ impl Environment for Context<'_> {
         self.session.style()
     }
 
+    fn setting(&self, name: &str) -> Option<&str> {
+        self.session.settings.get(name).ok()
+    }
+
+    fn has_extension(&self, name: &str) -> bool {
+        self.schema.extension(name).is_some()
+    }
+
     fn unix_micros(&self, moment: Moment) -> i64 {
         match moment {
             Moment::Transaction => self.session.transaction_micros,

@@ -18,6 +18,7 @@ mod index;
 mod locality;
 mod lookup;
 pub(crate) mod lost_disks;
+mod materialized;
 mod member;
 mod names;
 mod namespace;
@@ -70,9 +71,9 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
             ("CREATE", ObjectKind::Schema, namespace::create(cx, name, *if_not_exists, owner.as_deref()))
         }
         Ddl::CreateTable(create) => ("CREATE", ObjectKind::Table, create_table::create(cx, create)),
-        Ddl::CreateTableAs(create) => {
-            let rows = create_table::create_as(cx, create)?;
-            return Ok(rows.map_or_else(|| "CREATE TABLE AS".to_owned(), |rows| format!("SELECT {rows}")));
+        Ddl::CreateTableAs(create) => return create_from_query(cx, create),
+        Ddl::Refresh { name, concurrently, with_data } => {
+            ("REFRESH", ObjectKind::MaterializedView, materialized::refresh(cx, name, *concurrently, *with_data))
         }
         Ddl::CreateIndex(create) => ("CREATE", ObjectKind::Index, index::create(cx, create)),
         Ddl::CreateSequence { name, if_not_exists, temporary, options } => {
@@ -129,6 +130,14 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
     Ok(format!("{verb} {}", noun(kind).to_uppercase()))
 }
 
+fn create_from_query(cx: &mut Context, create: &lc_sql_syntax::ast::CreateTableAs) -> Result<String> {
+    let (rows, tag) = match create.is_view {
+        true => (materialized::create(cx, create)?, "CREATE MATERIALIZED VIEW"),
+        false => (create_table::create_as(cx, create)?, "CREATE TABLE AS"),
+    };
+    Ok(rows.map_or_else(|| tag.to_owned(), |rows| format!("SELECT {rows}")))
+}
+
 fn noun(kind: ObjectKind) -> &'static str {
     match kind {
         ObjectKind::Schema => "schema",
@@ -165,6 +174,7 @@ fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
     require_idle(cx, &object)?;
     user_type::check_row_type(&cx.schema, &object)?;
     if let Object::Table(table) = &object {
+        materialized::check(table)?;
         access::note(cx, table, table.partitions, Use::Write);
     }
     if cx.schema.object(object.header().oid).is_none() {

@@ -6,6 +6,7 @@ mod descriptor;
 pub(crate) mod encoding;
 mod feed;
 mod invalid;
+pub(crate) mod operator_class;
 mod regions;
 mod types;
 
@@ -20,7 +21,8 @@ pub(crate) use cache::SchemaReader;
 pub(crate) use code::{Aggregate, Body, Function, Parameter, ParsedBody, Policy, RowSecurity, Trigger};
 pub(crate) use descriptor::{
     Action, Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index,
-    IndexKey, IndexPhase, KeySource, Namespace, Object, Oid, Rewrite, Sequence, SourceColumn, Table, View,
+    IndexKey, IndexPhase, KeySource, Materialized, Method, Namespace, Object, Oid, Rewrite, Sequence, SourceColumn,
+    Table, View,
 };
 pub use feed::FeedTable;
 pub(crate) use regions::{

@@ -178,6 +178,9 @@ fn source(table: &str) -> Source {
         "pg_tables" => Relations(relations::table_summary, &[("tablename", Name)]),
         "pg_views" => Relations(relations::view_summary, &[("viewname", Name)]),
         "pg_indexes" => Tables(relations::index_summary, &[("tablename", Name)]),
+        "pg_matviews" => Tables(relations::materialized_summary, &[]),
+        "pg_ts_config" => Other(built_in::search_configurations),
+        "pg_ts_dict" => Other(built_in::search_dictionaries),
         "pg_sequences" => Relations(relations::sequence_summary, &[("sequencename", Name)]),
         "pg_stat_user_tables" | "pg_stat_all_tables" => Tables(statistics::table, OF_TABLE),
         "pg_statio_user_tables" | "pg_statio_all_tables" => Tables(statistics::table_io, OF_TABLE),
@@ -218,12 +221,18 @@ fn source(table: &str) -> Source {
         "pg_stat_statements" => Other(statements::statistics),
         "pg_user" => Other(cluster::users),
         "pg_cursors" => Other(cluster::cursors),
-        "pg_range" => Other(absent_types::ranges),
+        "pg_range" => Other(types::ranges),
         "pg_timezone_abbrevs" => Other(built_in::zone_abbreviations),
-        "lightcone_database" => Other(regions::database),
-        "lightcone_regions" => Other(regions::regions),
-        "lightcone_super_regions" => Other(regions::super_regions),
-        "lightcone_tables" => Relations(regions::table, &[("table_name", Name)]),
+        _ => own_source(table),
+    }
+}
+
+fn own_source(table: &str) -> Source {
+    match table {
+        "lightcone_database" => Source::Other(regions::database),
+        "lightcone_regions" => Source::Other(regions::regions),
+        "lightcone_super_regions" => Source::Other(regions::super_regions),
+        "lightcone_tables" => Source::Relations(regions::table, &[("table_name", Key::Name)]),
         _ => standard_source(table),
     }
 }

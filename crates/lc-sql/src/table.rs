@@ -14,7 +14,9 @@ mod check_queue;
 mod checks;
 mod children;
 mod erasure;
+mod exclusion;
 mod foreign_key;
+mod inverted;
 mod key;
 mod partitions;
 mod reader;
@@ -47,6 +49,7 @@ pub(crate) use children::child_partitions;
 pub(crate) use erasure::leave_out_erased;
 pub use erasure::{MapEdit, RowErasure};
 pub(crate) use foreign_key::can_refer;
+pub(crate) use inverted::TermSearch;
 pub(crate) use key::{index_range, row_id};
 pub(crate) use partitions::{nearest, require_readable, require_unrestricted, restriction};
 pub(crate) use reader::{Reader, decode_complete, fetch, likely_partition};
@@ -106,7 +109,7 @@ pub(crate) fn require_fitting_table(known: &Schema, latest: &Schema, table: Oid)
     if let Some((old, new)) = known.table(table).zip(latest.table(table)).filter(|(old, new)| !Arc::ptr_eq(old, new))
         && new.indexes.len() >= old.indexes.len()
     {
-        let (mut new, is_optional) = (new.for_writers(), |index: &Index| !index.unique || !index.is_ready());
+        let (mut new, is_optional) = (new.for_writers(), |index: &Index| !index.is_constraining() || !index.is_ready());
         let pairs = new.indexes.iter_mut().zip(&old.indexes);
         pairs.filter(|(index, _)| is_optional(index)).for_each(|(index, old)| index.phase = old.phase);
         if new.indexes.drain(old.indexes.len()..).all(|index| is_optional(&index)) && new == old.for_writers() {

@@ -38,7 +38,6 @@ create index on t (a text_pattern_ops);
 create index on t (a nothing_ops);
 create index on t using nothing (a);
 create unique index on t using hash (a);
--- refused
 create index on t using gin ((j::jsonb));
 alter table t drop a;
 drop index t_b_idx;

@@ -105,6 +105,4 @@ CREATE TABLE t (a int) PARTITION BY RANGE (a);
 -- refused
 SELECT * FROM pg_class TABLESAMPLE SYSTEM (1);
 -- refused
-SELECT B'1';
--- refused
 DELETE FROM t WHERE CURRENT OF c;

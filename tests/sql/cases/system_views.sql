@@ -35,7 +35,7 @@ SELECT * FROM pg_timezone_abbrevs WHERE abbrev IN ('UTC', 'JST');
 SELECT 'money'::regtype::oid, 3910::regtype::text, format_type(1563, NULL);
 SELECT typname, rngsubtype FROM pg_type JOIN pg_range ON rngtypid = oid;
 -- refused
-SELECT NULL::money;
+SELECT NULL::xml;
 
 SELECT grantee = 0, privilege_type, is_grantable FROM aclexplode(acldefault('d', current_user::text::regrole));
 SELECT pg_describe_object(classid, objid, objsubid), pg_describe_object(refclassid, refobjid, refobjsubid)

@@ -14,7 +14,7 @@ import pytest
 from asyncpg import _testbase
 
 # One test of asyncpg goes through all types, and would stop at the first one that Lightcone lacks.
-MISSING_TYPES = re.compile("jsonpath|macaddr|txid_snapshot|pg_snapshot|xid8|varbit|path|point|box|line|lseg|polygon|circle|tid")
+MISSING_TYPES = re.compile("macaddr8|txid_snapshot|pg_snapshot|xid8|path|box|line|lseg|polygon|circle|tid")
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

@@ -5,7 +5,7 @@ use std::os::unix::net::UnixStream;
 
 use bytes::{Buf, BufMut, Bytes};
 use lc_pg::{MemoryServer, Stream};
-use lc_sql_types::FIRST_USER_OID;
+use lc_sql_types::{FIRST_USER_OID, Type};
 use serde_json::{Value, json};
 
 pub struct Connection(UnixStream);
@@ -74,10 +74,11 @@ impl Connection {
     }
 }
 
-/// A column's name and type. The servers number the types of users differently.
+/// A column's name and type. The servers number the types of users and extensions differently.
 fn column(body: &mut Bytes) -> (String, u32) {
     let (name, description) = (text(body), body.split_to(18));
-    (name, (&description[6..]).get_u32().min(FIRST_USER_OID))
+    let oid = (&description[6..]).get_u32();
+    (name, if oid < Type::CITEXT.oid() { oid } else { FIRST_USER_OID })
 }
 
 fn value(body: &mut Bytes) -> Value {

@@ -85,6 +85,11 @@ pub enum Ddl {
         cascade: bool,
         concurrently: bool,
     },
+    Refresh {
+        name: Name,
+        concurrently: bool,
+        with_data: bool,
+    },
     RestoreTable {
         name: Name,
         time: String,
@@ -131,7 +136,6 @@ pub enum ObjectKind {
     Domain,
     Extension,
     Statistics,
-    /// None can be created yet, but `DROP … IF EXISTS` names it.
     MaterializedView,
     Function,
     Procedure,
@@ -190,6 +194,8 @@ pub struct CreateTableAs {
     pub options: Vec<NamedOption>,
     pub query: Box<Query>,
     pub with_data: bool,
+    /// `CREATE MATERIALIZED VIEW`.
+    pub is_view: bool,
     pub on_commit: Option<OnCommit>,
 }
 
@@ -230,6 +236,8 @@ pub enum ConstraintKind {
     /// `PRIMARY KEY` or `UNIQUE`.
     Key(KeyConstraint),
     ForeignKey(ForeignKey),
+    /// `EXCLUDE`: its index, and an operator for each key.
+    Exclusion(Box<CreateIndex>, Vec<String>),
 }
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -270,7 +278,7 @@ pub enum Deferral {
     InitiallyDeferred,
 }
 
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct CreateIndex {
     pub name: Option<String>,
     pub table: Name,
@@ -291,6 +299,7 @@ pub struct IndexElement {
     pub expr: Expr,
     pub collation: Option<Name>,
     pub operator_class: Option<Name>,
+    pub class_options: Vec<NamedOption>,
     pub descending: bool,
     /// Equals `descending` unless the text says otherwise.
     pub nulls_first: bool,

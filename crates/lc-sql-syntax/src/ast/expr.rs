@@ -265,6 +265,8 @@ impl Expr {
     /// The name of the output column, if the expression has no alias.
     pub fn column_name(&self) -> &str {
         self.own_name().unwrap_or_else(|| match &self.kind {
+            // A bit string is a cast that begins where its operand does.
+            ExprKind::Cast { ty, operand } if ty.name.name == "bit" && operand.pos.0 == self.pos.0 => "?column?",
             ExprKind::Cast { ty, .. } => &ty.name.name,
             ExprKind::Case { .. } => "case",
             ExprKind::Collate { operand, .. } | ExprKind::Subscript { operand, .. } => operand.column_name(),

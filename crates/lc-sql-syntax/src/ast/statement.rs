@@ -19,6 +19,8 @@ pub enum Statement {
     Do(String),
     /// `SET TRANSACTION SNAPSHOT`.
     ImportSnapshot(String),
+    /// The query of the materialized view with this oid. No text parses to it.
+    ViewQuery(u32),
     Ddl(Box<Ddl>),
     Access(Box<Access>),
     Copy(Box<Copy>),

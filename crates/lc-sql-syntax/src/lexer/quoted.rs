@@ -7,13 +7,15 @@ use crate::ast::Pos;
 use crate::{error_at, syntax_error};
 
 impl Lexer<'_> {
-    /// `'a'`, `E'a'`, `U&'a'`, `"a"` or `U&"a"`.
+    /// `'a'`, `E'a'`, `U&'a'`, `"a"` or `U&"a"`. The text of `B'1'` and `X'f'` begins with that letter.
     pub(super) fn quoted(&mut self) -> Result<Kind> {
         let prefix = self.rest()[0].to_ascii_lowercase();
         self.skip_while(|byte| !matches!(byte, b'\'' | b'"'));
         let quote = self.rest()[0];
         let mut text = self.between_quotes(quote, prefix == b'e')?;
-        if prefix == b'u' {
+        if matches!(prefix, b'b' | b'x') {
+            text.insert(0, prefix.into());
+        } else if prefix == b'u' {
             let escape = self.escape_clause()?;
             text = unescape_unicode(&text, escape).map_err(|offset| {
                 syntax_error("invalid Unicode escape", self.pos(self.start + "U&'".len() + offset))

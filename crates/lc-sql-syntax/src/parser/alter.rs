@@ -40,7 +40,9 @@ impl Parser<'_> {
         use ObjectKind::{Domain, Extension, Sequence, Statistics, Table, Type, View};
         Ok(Some(match kind {
             _ if self.eat("rename to") => AlterAction::Rename(self.identifier()?),
-            Table | View | Sequence | Type | Domain | Extension | Statistics if self.eat("set schema") => {
+            Table | View | ObjectKind::MaterializedView | Sequence | Type | Domain | Extension | Statistics
+                if self.eat("set schema") =>
+            {
                 AlterAction::SetSchema(self.identifier()?)
             }
             Table if self.eat("set locality") => AlterAction::SetLocality(self.locality()?),
@@ -48,7 +50,7 @@ impl Parser<'_> {
             Table | Domain if self.eat("rename constraint") => {
                 AlterAction::RenameConstraint { from: self.identifier()?, to: self.expect("to")?.identifier()? }
             }
-            Table | View if self.eat_any(&["rename column", "rename"]) => {
+            Table | View | ObjectKind::MaterializedView if self.eat_any(&["rename column", "rename"]) => {
                 AlterAction::RenameColumn { from: self.identifier()?, to: self.expect("to")?.identifier()? }
             }
             Type if self.eat("rename attribute") => {
@@ -81,7 +83,12 @@ impl Parser<'_> {
         }
         Ok(match self.text() {
             "owner" => AlterAction::Owner(self.expect("owner to")?.role()?),
-            "set" | "reset" if matches!(kind, ObjectKind::Table | ObjectKind::Index | ObjectKind::View) => {
+            "set" | "reset"
+                if matches!(
+                    kind,
+                    ObjectKind::Table | ObjectKind::Index | ObjectKind::View | ObjectKind::MaterializedView
+                ) =>
+            {
                 let action = if self.advance() == "set" { AlterAction::SetOptions } else { AlterAction::ResetOptions };
                 action(self.tuple(Self::storage_option)?)
             }

@@ -55,11 +55,25 @@ impl Parser<'_> {
             "substring" => self.skip().parens(|p| p.substring(pos))?,
             "overlay" => builtin_call(word, self.skip().parens(Self::overlay_args)?, pos),
             "trim" => self.skip().parens(|p| p.trim(pos))?,
-            _ if word.starts_with("xml") || matches!(word, "normalize" | "treat") => {
+            "normalize" => builtin_call(word, self.skip().parens(Self::normalize_args)?, pos),
+            _ if word.starts_with("xml") || word == "treat" => {
                 return Err(unsupported(&word.to_ascii_uppercase(), pos));
             }
             _ => return Ok(None),
         }))
+    }
+
+    fn normalize_args(&mut self) -> Result<Vec<Expr>> {
+        let text = self.expr()?;
+        let form = self.after(",", |p| p.normal_form().ok_or_else(|| p.unexpected()))?;
+        Ok([text].into_iter().chain(form).collect())
+    }
+
+    /// The name of one of Unicode's normal forms, as a string.
+    pub(super) fn normal_form(&mut self) -> Option<Expr> {
+        let (pos, form) =
+            (self.pos(), self.choose(&[("nfc", "NFC"), ("nfd", "NFD"), ("nfkc", "NFKC"), ("nfkd", "NFKD")])?);
+        Some(Expr { kind: ExprKind::Literal(Literal::String(form.to_owned())), pos })
     }
 
     fn case(&mut self) -> Result<ExprKind> {

@@ -6,8 +6,8 @@ use lc_sql_types::{Error, Result, SqlState};
 
 use super::{Parser, name_from};
 use crate::ast::{
-    AlterAction, ColumnDef, CreateDomain, CreateIndex, CreateView, Ddl, Expr, ExprKind, Ident, IndexElement, Name,
-    NamedOption, ObjectKind, Pos, RoleName, SequenceOption,
+    AlterAction, ColumnDef, CreateDomain, CreateIndex, CreateTableAs, CreateView, Ddl, Expr, ExprKind, Ident,
+    IndexElement, Name, NamedOption, ObjectKind, Pos, RoleName, SequenceOption,
 };
 use crate::{syntax_error, unsupported};
 
@@ -55,7 +55,6 @@ impl Parser<'_> {
         let or_replace = self.eat("or replace");
         let temporary = self.persistence();
         self.refuse("CREATE", UNSUPPORTED_OBJECTS)?;
-        self.refuse("CREATE", &["materialized view"])?;
         match self.text() {
             "view" => self.skip().create_view(or_replace, temporary),
             "function" | "procedure" if !temporary => self.create_function(or_replace),
@@ -68,6 +67,11 @@ impl Parser<'_> {
                 Ok(Ddl::CreateSequence { name, if_not_exists, temporary, options: self.sequence_options()? })
             }
             _ if temporary => Err(self.unexpected()),
+            "materialized" => {
+                let (if_not_exists, name) = (self.expect("materialized view")?.eat("if not exists"), self.name()?);
+                self.table_from_query(name, if_not_exists)
+                    .map(|it| Ddl::CreateTableAs(CreateTableAs { is_view: true, ..it }))
+            }
             "schema" => self.skip().create_schema(),
             "domain" => self.skip().create_domain(),
             "extension" => self.skip().create_extension(),
@@ -201,8 +205,10 @@ impl Parser<'_> {
         };
         let collation = self.after("collate", Self::name)?;
         let operator_class = (self.sees_identifier() && !self.sees("nulls")).then(|| self.name()).transpose()?;
+        let class_options =
+            if operator_class.is_some() { self.optional_tuple(Self::storage_option)? } else { Vec::new() };
         let (descending, nulls_first) = self.direction(&[]);
-        Ok(IndexElement { expr, collation, operator_class, descending, nulls_first })
+        Ok(IndexElement { expr, collation, operator_class, class_options, descending, nulls_first })
     }
 
     /// An optional `WITH (...)`, and the tablespace, which must be the only one.
@@ -286,6 +292,11 @@ impl Parser<'_> {
         }
         let names = self.list(|p| p.object_name(kind))?;
         Ok(Ddl::Drop { kind, names, if_exists, cascade: self.cascade(), concurrently })
+    }
+
+    pub(super) fn refresh(&mut self) -> Result<Ddl> {
+        let (concurrently, name) = (self.expect("materialized view")?.eat("concurrently"), self.name()?);
+        Ok(Ddl::Refresh { name, concurrently, with_data: self.wants_data() })
     }
 
     pub(super) fn truncate(&mut self) -> Result<Ddl> {

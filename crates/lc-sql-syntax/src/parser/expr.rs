@@ -109,15 +109,11 @@ impl Parser<'_> {
         Ok(Expr { kind, pos })
     }
 
-    fn operator(&mut self) -> Result<String> {
-        let pos = self.pos();
+    pub(super) fn operator(&mut self) -> Result<String> {
         let qualified = self.eat("operator (");
+        // All operators are built in, also those of extensions, so the schema selects nothing.
         if qualified && self.sees_identifier() {
-            let schema = self.identifier()?;
-            if self.expect(".")?.kind() == Kind::Operator && schema != "pg_catalog" {
-                let message = format!("operator does not exist: {schema}.{}", self.text());
-                return Err(error_at(SqlState::UNDEFINED_FUNCTION, message, pos));
-            }
+            self.skip().expect(".")?;
         }
         if self.kind() != Kind::Operator {
             return Err(self.unexpected());
@@ -178,7 +174,13 @@ impl Parser<'_> {
             let right = Box::new(self.expect("distinct from")?.right(Precedence::Is, operators)?);
             return Ok(ExprKind::IsDistinct { left: operand, right, negated });
         }
-        self.refuse("IS", &["document", "normalized", "nfc", "nfd", "nfkc", "nfkd"])?;
+        self.refuse("IS", &["document"])?;
+        let (pos, form) = (self.pos(), self.normal_form());
+        if form.is_some() || self.sees("normalized") {
+            self.expect("normalized")?;
+            let call = builtin_call("is_normalized", [*operand].into_iter().chain(form).collect(), pos);
+            return Ok(if negated { ExprKind::Not(Box::new(Expr { kind: call, pos })) } else { call });
+        }
         let tests =
             [("null", IsTest::Null), ("true", IsTest::True), ("false", IsTest::False), ("unknown", IsTest::Unknown)];
         Ok(ExprKind::Is { operand, test: self.one_of(&tests)?, negated })
@@ -221,6 +223,17 @@ impl Parser<'_> {
         let pos = self.pos();
         let kind = match self.kind() {
             Kind::Number => number(self.advance()),
+            Kind::String(_) if self.text().starts_with(['b', 'x']) => {
+                let operand = Box::new(Expr { kind: ExprKind::Literal(Literal::String(self.string()?)), pos });
+                ExprKind::Cast {
+                    operand,
+                    ty: Box::new(crate::ast::TypeName {
+                        name: super::builtin("bit", pos),
+                        modifiers: Vec::new(),
+                        array: false,
+                    }),
+                }
+            }
             Kind::String(_) => ExprKind::Literal(Literal::String(self.string()?)),
             Kind::Parameter => {
                 let text = self.advance();

@@ -37,6 +37,7 @@ impl Parser<'_> {
             "reindex" => ddl(self.skip().reindex()?),
             "restore" => self.skip().restore()?,
             "truncate" => ddl(self.skip().truncate()?),
+            "refresh" => ddl(self.skip().refresh()?),
             "comment" => ddl(self.expect("comment on")?.comment()?),
             "copy" => self.skip().copy()?,
             "explain" => self.skip().explain()?,
@@ -68,7 +69,7 @@ impl Parser<'_> {
             "unlisten" => Statement::Unlisten(self.skip().unless("*", Self::identifier)?),
             "checkpoint" => self.expect("checkpoint").map(|_| Statement::Checkpoint)?,
             "listen" | "notify" | "call" | "do" => self.code_statement()?,
-            word @ ("cluster" | "import" | "load" | "reassign" | "refresh" | "security") => {
+            word @ ("cluster" | "import" | "load" | "reassign" | "security") => {
                 return Err(unsupported(&word.to_ascii_uppercase(), self.pos()));
             }
             _ => self.preparable()?,

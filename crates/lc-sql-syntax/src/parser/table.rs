@@ -4,8 +4,8 @@ use lc_sql_types::Result;
 
 use super::Parser;
 use crate::ast::{
-    ColumnDef, Constraint, ConstraintKind, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Ident, Identity,
-    KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction, Statement,
+    ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Ident,
+    Identity, KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction, Statement,
 };
 use crate::{syntax_error, unsupported};
 
@@ -17,13 +17,9 @@ impl Parser<'_> {
         let (if_not_exists, name) = (self.eat("if not exists"), self.name()?);
         self.refuse("CREATE TABLE ...", &["of", "partition of"])?;
         if !self.sees("(") || matches!(self.peek(2).text, "," | ")") {
-            let (columns, (options, on_commit)) = (self.optional_tuple(Self::identifier)?, self.table_options()?);
-            self.refuse("CREATE TABLE AS with", &["locality"])?;
-            self.expect("as")?.refuse("CREATE TABLE AS", &["execute"])?;
-            let query = self.query()?;
-            let with_data = self.eat("with data") || !self.eat("with no data");
-            let table = CreateTableAs { name, if_not_exists, temporary, columns, options, query, with_data, on_commit };
-            return Ok(Ddl::CreateTableAs(table));
+            return self
+                .table_from_query(name, if_not_exists)
+                .map(|it| Ddl::CreateTableAs(CreateTableAs { temporary, ..it }));
         }
         let (mut columns, mut constraints, mut like) = (Vec::new(), Vec::new(), Vec::new());
         let element = |p: &mut Self| {
@@ -47,6 +43,28 @@ impl Parser<'_> {
             on_commit,
             locality: self.after("locality", Self::locality)?,
         }))
+    }
+
+    pub(super) fn table_from_query(&mut self, name: Name, if_not_exists: bool) -> Result<CreateTableAs> {
+        let (columns, (options, on_commit)) = (self.optional_tuple(Self::identifier)?, self.table_options()?);
+        self.refuse("CREATE TABLE AS with", &["locality"])?;
+        self.expect("as")?.refuse("CREATE TABLE AS", &["execute"])?;
+        let (query, with_data) = (self.query()?, self.wants_data());
+        Ok(CreateTableAs {
+            name,
+            if_not_exists,
+            temporary: false,
+            columns,
+            options,
+            query,
+            with_data,
+            is_view: false,
+            on_commit,
+        })
+    }
+
+    pub(super) fn wants_data(&mut self) -> bool {
+        self.eat("with data") || !self.eat("with no data")
     }
 
     pub(super) fn select_into(&mut self) -> Result<()> {
@@ -76,6 +94,7 @@ impl Parser<'_> {
                     options,
                     query,
                     with_data: true,
+                    is_view: false,
                     on_commit,
                 };
                 Ok(Statement::Ddl(Box::new(Ddl::CreateTableAs(table))))
@@ -184,20 +203,32 @@ impl Parser<'_> {
     /// A constraint, if one comes next instead of a column.
     pub(super) fn table_constraint(&mut self) -> Result<Option<Constraint>> {
         let (pos, name) = (self.pos(), self.after("constraint", Self::identifier)?);
-        self.refuse("", &["exclude (", "exclude using"])?;
-        if name.is_none() && !matches!(self.text(), "check" | "unique" | "primary" | "foreign") {
+        let excludes = self.sees("exclude (") || self.sees("exclude using");
+        if name.is_none() && !excludes && !matches!(self.text(), "check" | "unique" | "primary" | "foreign") {
             return Ok(None);
         }
-        let kind = self.constraint_kind(None)?;
+        let kind = if excludes { self.skip().exclusion() } else { self.constraint_kind(None) }?;
         let (not_valid, deferral) = (self.eat("not valid"), self.deferral()?);
         let not_valid = not_valid || self.eat("not valid");
         match kind {
             ConstraintKind::Check(_) if deferral != Deferral::NotDeferrable => {
                 Err(unsupported("a deferrable CHECK", Pos(0)))
             }
-            ConstraintKind::Key(_) if not_valid => Err(unsupported("NOT VALID for a key", Pos(0))),
+            ConstraintKind::Key(_) | ConstraintKind::Exclusion(..) if not_valid => {
+                Err(unsupported("NOT VALID for a key", Pos(0)))
+            }
             _ => Ok(Some(Constraint { name, kind, deferral, not_valid, pos })),
         }
+    }
+
+    fn exclusion(&mut self) -> Result<ConstraintKind> {
+        let method = self.after("using", Self::identifier)?;
+        let (elements, operators) =
+            self.tuple(|p| Ok((p.index_element()?, p.expect("with")?.operator()?)))?.into_iter().unzip();
+        let (include, options) = (self.include()?, self.storage_options()?);
+        let predicate = self.after("where", |p| p.parens(Self::expr))?;
+        let index = CreateIndex { method, elements, include, options, predicate, ..CreateIndex::default() };
+        Ok(ConstraintKind::Exclusion(index.into(), operators))
     }
 
     /// `column` is the column after which the constraint is written.

@@ -9,13 +9,13 @@ use crate::value::check_size;
 use crate::{Array, Numeric, Result, Type, Value, utf8};
 
 const ORDERED: &str = "int2 int4 int8 float4 float8 numeric oid text bpchar date time timetz timestamp timestamptz \
-    interval inet anyarray anyenum tid xid8 citext";
+    interval inet anyarray anyenum tid xid8 citext money";
 
 pub(super) const TABLE: &[Definition] = &[
     aggregate("count", "(any?) int8", || Box::new(Count(0))),
     aggregate("regr_count", "(float8, float8) int8", || Box::new(Count(0))),
     aggregate("sum", "(int2) int8; (int4) int8; (int8) numeric; ($) $", || Sum::start(false))
-        .over("numeric float4 float8 interval"),
+        .over("numeric float4 float8 interval money"),
     aggregate("avg", "($) numeric; (numeric) numeric; (interval) interval", || Sum::start(true)).over(INTEGERS),
     aggregate("avg", "($) float8", || Sum::start(true)).over(FLOATS),
     aggregate("min", "($) $", || Extreme::start(Ordering::Greater)).over(ORDERED),
@@ -101,7 +101,9 @@ impl Accumulator for Sum {
     fn finish(&self, call: &Call) -> Result<Value> {
         match self.total.non_null().cloned().unwrap_or_else(|| Numeric::new(self.integers, 0).into()) {
             _ if self.count == 0 => Ok(Value::Null),
-            _ if call.result == Type::INT8 => crate::cast::integer(self.integers.try_into().ok(), Type::INT8),
+            _ if matches!(call.result, Type::INT8 | Type::MONEY) => {
+                crate::cast::integer(self.integers.try_into().ok(), call.result)
+            }
             total if !self.average => Ok(total),
             Value::Float(total) => ok(total / self.count as f64),
             Value::Interval(total) => ok(total.scaled(|part| part / self.count as f64)?),

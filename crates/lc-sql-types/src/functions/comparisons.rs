@@ -49,7 +49,8 @@ impl Comparison {
 }
 
 const ORDERED: &str = "int4 int8 text int2 bool float4 float8 numeric bpchar name char bytea oid oidvector uuid date \
-    time timetz timestamp timestamptz interval inet jsonb anyarray anyenum record tid xid8 citext";
+    time timetz timestamp timestamptz interval inet jsonb anyarray anyenum record tid xid8 citext \
+    bit varbit money macaddr tsvector tsquery int4range int8range numrange tsrange tstzrange daterange hstore ltree";
 const BYTEWISE: &str = "(text, text) bool; (bpchar, bpchar) bool";
 /// Different types are compared directly only if they share a variant of `Value`.
 const PAIRS: &str = "($, $) bool; (int2, int4) bool; (int2, int8) bool; (int4, int2) bool; (int4, int8) bool; \

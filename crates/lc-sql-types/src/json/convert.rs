@@ -14,7 +14,8 @@ pub fn write_value(value: &Value, ty: Type, comma: &str, env: &dyn Environment, 
     };
     match value {
         Value::Null => out.push_str("null"),
-        Value::Array(array) => {
+        Value::Jsonb(json) => out.push_str(&json.to_text(false)?),
+        Value::Array(array) if ty.subtype().is_none() => {
             out.push('[');
             for (index, item) in array.items.iter().enumerate() {
                 let lists = array.lists_beginning_at(index);

@@ -58,16 +58,16 @@ pub(super) fn parse_record(text: &str, ty: Type, env: &dyn Environment) -> Resul
     scanner.skip_spaces().eat("(").then_some(()).ok_or_else(malformed)?;
     for (_, ty) in fields.iter() {
         (values.is_empty() || scanner.eat(",")).then_some(()).ok_or_else(malformed)?;
-        let field = read_field(&mut scanner).ok_or_else(malformed)?;
+        let field = read_field(&mut scanner, ",)").ok_or_else(malformed)?;
         values.push(field.map_or(Ok(Value::Null), |field| Value::from_text(&field, *ty, env))?);
     }
     if scanner.eat(")") && scanner.skip_spaces().is_done() { Value::record(fields, values) } else { Err(malformed()) }
 }
 
-/// Reads up to the comma or parenthesis after a field. The inner `None` is NULL.
-fn read_field(scanner: &mut Scanner) -> Option<Option<String>> {
+/// Reads a field, up to one of the characters that can end it. The inner `None` is NULL.
+pub(crate) fn read_field(scanner: &mut Scanner, ends: &str) -> Option<Option<String>> {
     let (mut field, mut is_quoted) = (None::<String>, false);
-    while is_quoted || !scanner.0.starts_with([',', ')']) {
+    while is_quoted || !scanner.0.starts_with(|next| ends.contains(next)) {
         let field = field.get_or_insert_default();
         match scanner.advance()? {
             '\\' => field.push(scanner.advance()?),
@@ -98,7 +98,7 @@ fn read_item(scanner: &mut Scanner) -> Option<Option<String>> {
 }
 
 /// Appends an element or field, in quotes if it needs them. `escape` gives what precedes a quote or backslash.
-fn push_item(item: &str, brackets: [char; 2], escape: fn(char) -> char, out: &mut String) -> Result<()> {
+pub(crate) fn push_item(item: &str, brackets: [char; 2], escape: fn(char) -> char, out: &mut String) -> Result<()> {
     if item.is_empty()
         || item.contains(|next| matches!(next, '"' | '\\' | ',') || is_space(next) || brackets.contains(&next))
     {

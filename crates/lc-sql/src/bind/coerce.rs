@@ -40,7 +40,9 @@ pub(crate) fn resolve_declared(cx: &Context, written: &ast::TypeName) -> Result<
             declared.ok_or_else(|| error!(FEATURE_NOT_SUPPORTED, "an array of a domain over an array is not supported"))
         }
         _ if absent.is_some_and(|it| it.domain_base().is_none()) => {
-            Err(error!(FEATURE_NOT_SUPPORTED, "type \"{name}\" is not supported").at(pos.0))
+            Err(error!(FEATURE_NOT_SUPPORTED, "type \"{name}\" is not supported")
+                .with_hint("Use text, jsonb or an array instead.")
+                .at(pos.0))
         }
         _ => Err(error!(UNDEFINED_OBJECT, "type \"{name}\" does not exist").at(pos.0)),
     }
@@ -169,6 +171,10 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn cast(&mut self, expr: Expr, (ty, typmod): (Type, i32), pos: u32) -> Result<Expr> {
+        // The length determines which bits of an integer remain.
+        if ty == Type::BIT && matches!(expr.ty, Type::INT4 | Type::INT8) {
+            return Ok(self.built_in("bit", vec![expr, Expr::constant(typmod, Type::INT4)])?.with_typmod(typmod));
+        }
         // A cast to `unknown` changes only the position, under which `untyped` would keep this mention for ever.
         if let (&Op::Parameter(index), Type::UNKNOWN) = (&expr.op, ty) {
             self.untyped.remove(&(expr.pos, index));

@@ -61,8 +61,10 @@ impl Binder<'_, '_> {
         Ok(key.sort_key(order))
     }
 
-    pub(super) fn callee(&self, function: &'static Function, types: Vec<Type>, args: &[Expr]) -> Result<Callee> {
+    pub(super) fn callee(&mut self, function: &'static Function, types: Vec<Type>, args: &[Expr]) -> Result<Callee> {
         check_explicit(args)?;
+        let extension = function.extension.and_then(|name| Some(self.cx.schema.extension(name)?.oid));
+        self.own_dependencies().into_iter().for_each(|it| it.extensions.extend(extension));
         let collation = match function.collation_for(&types) {
             Some(reduce) => reduce(self.effective(Expr::common_collation(args))?),
             None => Collation::DEFAULT,

@@ -198,9 +198,13 @@ impl Binder<'_, '_> {
     pub(super) fn subscript(&mut self, operand: Expr, subscripts: &[Subscript]) -> Result<Expr> {
         let Expr { ty, typmod, pos, .. } = operand;
         let mut args = vec![operand];
-        if let (Type::NAME, [Subscript::Index(index)]) = (ty, subscripts) {
-            args.push(self.typed(index, Type::INT4, "a subscript")?);
-            return Ok(Expr::new(Op::Routine(&crate::system::NAME_BYTE), args, Type::CHAR));
+        if let (Type::NAME | Type::POINT | Type::HSTORE, [Subscript::Index(index)]) = (ty, subscripts) {
+            args.push(self.typed(index, if ty == Type::HSTORE { Type::TEXT } else { Type::INT4 }, "a subscript")?);
+            return match ty {
+                Type::NAME => Ok(Expr::new(Op::Routine(&crate::system::NAME_BYTE), args, Type::CHAR)),
+                Type::POINT => self.built_in("_pg_coordinate", args),
+                _ => Ok(Expr::new(Op::Element, args, Type::TEXT)),
+            };
         }
         if ty == Type::JSONB {
             for subscript in subscripts {

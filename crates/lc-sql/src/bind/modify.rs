@@ -330,8 +330,10 @@ impl Binder<'_, '_> {
             return Ok(Expr::new(Op::SetField(index), field.args, ty));
         }
         let (ty, mut element) = (container.ty, self.subscript(container.at(place.column.pos.0), &place.subscripts)?);
-        if element.op == Op::Slice {
-            return Err(Error::unsupported("assignment to an array slice").at(place.column.pos.0));
+        if element.op != Op::Element {
+            return Err(
+                Error::unsupported("assignment to an array slice, or to a part of this type,").at(place.column.pos.0)
+            );
         }
         element.args.push(self.assign(source, (element.ty, element.typmod), Some(&place.column.name))?);
         Ok(Expr::new(Op::SetElement, element.args, ty))
@@ -444,6 +446,9 @@ impl Binder<'_, '_> {
         let (excluded, mut range) = self.table_range(&target.table);
         let mut conflict = Conflict { arbiters, excluded, values: vec![], filter: vec![] };
         if let ConflictAction::Update { assignments, filter } = &clause.action {
+            if conflict.arbiters.iter().any(|at| !target.table.indexes[*at].unique) {
+                bail!(WRONG_OBJECT_TYPE, "ON CONFLICT DO UPDATE not supported with exclusion constraints");
+            }
             (range.name, range.namespace, range.system) = ("excluded".to_owned(), None, vec![]);
             self.need(target.table.oid, Privileges::UPDATE);
             self.level.ranges.push(range);
@@ -460,14 +465,14 @@ impl Binder<'_, '_> {
         Ok(conflict)
     }
 
-    /// The unique indexes whose violation counts as a conflict.
+    /// The indexes whose violation counts as a conflict.
     fn arbiters(
         &mut self,
         Target { table, rules, first, .. }: &Target,
         named: Option<&ConflictTarget>,
     ) -> Result<Vec<usize>> {
-        let unique =
-            (0..table.indexes.len()).filter(|index| table.indexes[*index].unique && table.indexes[*index].is_ready());
+        let unique = (0..table.indexes.len())
+            .filter(|index| table.indexes[*index].is_constraining() && table.indexes[*index].is_ready());
         match named {
             None => Ok(unique.collect()),
             Some(ConflictTarget::Constraint(name)) => {
@@ -495,7 +500,9 @@ impl Binder<'_, '_> {
                         && shape.keys.iter().all(|key| keys.contains(key))
                         && shape.covers(&known)
                 };
-                Ok(unique.filter(|index| fits(IndexShape::new(table, rules, *index, *first))).collect())
+                Ok(unique
+                    .filter(|index| table.indexes[*index].unique && fits(IndexShape::new(table, rules, *index, *first)))
+                    .collect())
             }
         }
     }

@@ -80,7 +80,7 @@ impl Binder<'_, '_> {
 
     pub(super) fn writable_relation(&self, name: &ast::Name) -> Result<Object> {
         match self.look_up(&self.cx.schema, name)? {
-            Found::User(Relation::Table(table)) => Ok(Object::Table(table.clone())),
+            Found::User(Relation::Table(table)) if table.materialized.is_none() => Ok(Object::Table(table.clone())),
             Found::User(Relation::View(view)) => Ok(Object::View(view.clone())),
             Found::User(_) => Err(error!(WRONG_OBJECT_TYPE, "cannot change relation \"{}\"", name.name)),
             Found::System(..) => Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied for table {}", name.name)),

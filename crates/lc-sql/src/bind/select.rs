@@ -330,6 +330,9 @@ impl Binder<'_, '_> {
                 return Err(error.at(unknown.pos.0));
             }
             for (table, row_id) in tables {
+                if table.materialized.is_some() {
+                    bail!(WRONG_OBJECT_TYPE, "cannot lock rows in materialized view \"{}\"", table.name);
+                }
                 self.effects.locks.insert(table.oid);
                 self.need(table.oid, Privileges::UPDATE);
                 match locks.iter_mut().find(|lock| lock.row_id == row_id) {

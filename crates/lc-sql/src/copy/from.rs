@@ -58,7 +58,9 @@ fn find_table(cx: &Context, name: &Name) -> Result<Arc<Table>> {
     let Relation::Table(table) = find_relation(cx, name)? else {
         bail!(WRONG_OBJECT_TYPE, "\"{}\" is not a table", name.name);
     };
-    if crate::policy::applicable(cx, table, None)?.is_some() {
+    if table.materialized.is_some() {
+        bail!(WRONG_OBJECT_TYPE, "cannot copy to materialized view \"{}\"", name.name);
+    } else if crate::policy::applicable(cx, table, None)?.is_some() {
         return Err(
             lc_sql_types::Error::unsupported("COPY FROM with row-level security").with_hint("Use INSERT instead.")
         );

@@ -126,11 +126,13 @@ impl CopyOut {
 }
 
 fn plan_table(cx: &mut Context, name: &Name, columns: &[String]) -> Result<(Arc<Plan>, Arc<Table>)> {
-    let Relation::Table(table) = find_relation(cx, name)? else {
-        let error = error!(WRONG_OBJECT_TYPE, "cannot copy from non-table relation \"{}\"", name.name);
-        return Err(error.with_hint("Try the COPY (SELECT ...) TO variant."));
+    let table = match find_relation(cx, name)? {
+        Relation::Table(table) if table.materialized.is_none() => table.clone(),
+        _ => {
+            let error = error!(WRONG_OBJECT_TYPE, "cannot copy from non-table relation \"{}\"", name.name);
+            return Err(error.with_hint("Try the COPY (SELECT ...) TO variant."));
+        }
     };
-    let table = table.clone();
     let names: Vec<_> =
         super::positions(&table, columns)?.iter().map(|at| quote_ident(&table.columns[*at].name)).collect();
     let query = parse_query(&format!("SELECT {} FROM {name}", names.join(", ")))?;

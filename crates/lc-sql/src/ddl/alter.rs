@@ -38,7 +38,10 @@ fn phase(action: &AlterAction) -> Phase {
             _ => Phase::Rest,
         },
         AlterAction::AddColumn { .. } => Phase::NewColumns,
-        AlterAction::AddConstraint(ast::Constraint { kind: ast::ConstraintKind::Key(_), .. }) => Phase::Keys,
+        AlterAction::AddConstraint(ast::Constraint {
+            kind: ast::ConstraintKind::Key(_) | ast::ConstraintKind::Exclusion(..),
+            ..
+        }) => Phase::Keys,
         _ => Phase::Rest,
     }
 }
@@ -97,6 +100,7 @@ pub(super) fn alter(
 }
 
 fn table_to_alter(cx: &Context, oid: Oid) -> Result<Table> {
+    lookup::require_kind(&cx.schema, oid, ObjectKind::Table)?;
     lookup::require_no_deferred_checks(cx, "ALTER TABLE", oid)?;
     lookup::table(cx, oid)
 }
@@ -229,6 +233,7 @@ pub(super) fn comment(
     let (mut object, text) = (lookup::object(cx, oid)?, text.filter(|text| !text.is_empty()));
     let expected = match (kind, &object) {
         (ObjectKind::Column | ObjectKind::Trigger, Object::View(_)) => ObjectKind::View,
+        (ObjectKind::Column, Object::Table(table)) if table.materialized.is_some() => ObjectKind::MaterializedView,
         (ObjectKind::Column, Object::Composite(_)) => ObjectKind::Type,
         (ObjectKind::Column | ObjectKind::Constraint | ObjectKind::Trigger | ObjectKind::Policy, _) => {
             ObjectKind::Table

@@ -215,7 +215,7 @@ pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) ->
 
 /// A view expands its `*` each time that it is read.
 fn is_seen_by_view(cx: &Context, table: &Table, id: ColumnId) -> bool {
-    cx.schema.objects().any(|it| matches!(it, Object::View(view) if view.source_name(table.oid, id).is_some()))
+    cx.schema.objects().filter_map(Object::view_query).any(|view| view.source_name(table.oid, id).is_some())
 }
 
 /// `ALTER COLUMN`, except for a change of the type.

@@ -9,7 +9,7 @@ use super::{index, lookup, names, options, rename, save, text};
 use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Oid, Table};
+use crate::schema::{Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Method, Oid, Table};
 use crate::table::{can_refer, rebuild_index, validate_constraint, validate_not_null};
 
 pub(super) fn position(table: &Table, name: &str) -> Result<usize> {
@@ -32,6 +32,7 @@ pub(super) fn add_all(cx: &mut Context, table: Oid, given: &[ast::Constraint]) -
     sorted.sort_by_key(|constraint| match &constraint.kind {
         ast::ConstraintKind::Check(_) => 0,
         ast::ConstraintKind::Key(key) => 1 + u8::from(!key.primary),
+        ast::ConstraintKind::Exclusion(..) => 2,
         ast::ConstraintKind::ForeignKey(_) => 3,
     });
     let mut distinct = Vec::<ast::Constraint>::new();
@@ -66,6 +67,7 @@ pub(super) fn add(cx: &mut Context, mut table: Table, given: &ast::Constraint) -
             (name(cx, &table, column, "check"), ConstraintKind::Check(check))
         }
         ast::ConstraintKind::Key(key) => add_key(cx, &mut table, given, key)?,
+        ast::ConstraintKind::Exclusion(index, operators) => add_exclusion(cx, &mut table, given, index, operators)?,
         ast::ConstraintKind::ForeignKey(key) => {
             let name = name(cx, &table, &key.columns.join("_"), "fkey");
             let key = foreign_key(cx, &table, &name, key)?;
@@ -113,6 +115,34 @@ fn add_key(
     validate_not_null(cx, table, &nullable)?;
     table.columns.iter_mut().for_each(|column| column.not_null |= nullable.contains(&column.id));
     Ok((index.name, ConstraintKind::PrimaryKey { index: index.oid }))
+}
+
+fn add_exclusion(
+    cx: &mut Context,
+    table: &mut Table,
+    given: &ast::Constraint,
+    create: &ast::CreateIndex,
+    operators: &[String],
+) -> Result<(String, ConstraintKind)> {
+    let index = index::define(cx, table, create)?;
+    if matches!(index.method, Method::Gin | Method::Brin) {
+        bail!(
+            FEATURE_NOT_SUPPORTED,
+            "access method \"{}\" does not support exclusion constraints",
+            index.method.name()
+        );
+    }
+    for (key, symbol) in index.keys.iter().zip(operators) {
+        lc_sql_types::resolve_operator(symbol, &[key.ty; 2], cx)?;
+        if symbol != "=" && !(index.method.has_classes() && ["&&", "<>", "-|-", "~="].contains(&&**symbol)) {
+            bail!(WRONG_OBJECT_TYPE, "operator {symbol} is not commutative, or not one of the index's access method");
+        }
+    }
+    given.name.iter().try_for_each(|name| names::claim(cx, ObjectKind::Index, table.namespace, name))?;
+    let (oid, storage, deferrable) = (cx.txn.next_oid()?, cx.txn.create_storage()?, flags(given.deferral).0);
+    let index = index::with_layout(Index { oid, storage, deferrable, exclusion: operators.to_vec(), ..index });
+    let name = index::attach(cx, table, index, given.name.as_deref(), "excl")?.name.clone();
+    Ok((name, ConstraintKind::Exclusion { index: oid }))
 }
 
 fn new_index(cx: &mut Context, table: &mut Table, given: &ast::Constraint, key: &KeyConstraint) -> Result<Index> {
@@ -183,6 +213,7 @@ fn is_plain_unique(index: &Index) -> bool {
 
 fn foreign_key(cx: &mut Context, table: &Table, name: &str, given: &ast::ForeignKey) -> Result<ForeignKey> {
     let parent = lookup::open_with(cx, &given.table, LockMode::ShareRowExclusive, Privileges::REFERENCES)?;
+    lookup::require_kind(&cx.schema, parent, ObjectKind::Table)?;
     let parent = lookup::table(cx, parent)?;
     let temporary = is_temporary(&cx.schema, table.namespace);
     if parent.namespace != table.namespace && (temporary || is_temporary(&cx.schema, parent.namespace)) {
@@ -268,7 +299,7 @@ fn action(given: ReferentialAction) -> Action {
 pub(super) fn validate(cx: &mut Context, mut table: Table, name: &str) -> Result<()> {
     let (at, relation) = (position(&table, name)?, &table.name);
     match &table.constraints[at].kind {
-        ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => {
+        ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } | ConstraintKind::Exclusion { .. } => {
             bail!(
                 WRONG_OBJECT_TYPE,
                 "constraint \"{name}\" of relation \"{relation}\" is not a foreign key or check constraint"

@@ -15,7 +15,7 @@ use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Object, O
 use crate::statement::{Execution, Plan};
 use crate::table::Writer;
 
-fn empty(cx: &Context, header: Header, options: &[NamedOption]) -> Result<Table> {
+pub(super) fn empty(cx: &Context, header: Header, options: &[NamedOption]) -> Result<Table> {
     let (options, storage) = (options::new(options)?, cx.txn.create_storage()?);
     Ok(Table { storage, options, partitions: Partitions::MAIN, ..Table::of_columns(&header, &[]) })
 }
@@ -126,6 +126,7 @@ fn copy_constraints(cx: &mut Context, oid: Oid, model: &Table, like: &Like) -> R
                 constraint::require_no_primary_key(&table)?;
                 ("pkey", Some(ConstraintKind::PrimaryKey { index: copy.oid }))
             }
+            Some(ConstraintKind::Exclusion { .. }) => ("excl", Some(ConstraintKind::Exclusion { index: copy.oid })),
             Some(_) => ("key", Some(ConstraintKind::Unique { index: copy.oid })),
             None => ("idx", None),
         };
@@ -160,7 +161,11 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
         column::push_like(&mut table, &column)?;
     }
     save(cx, table.clone())?;
-    let Some(mut execution) = execution else { return Ok(None) };
+    execution.map(|execution| insert_all(cx, execution, table)).transpose()
+}
+
+/// Fills a table that is empty and in the main partition. Returns the number of rows.
+pub(super) fn insert_all(cx: &mut Context, mut execution: Execution, table: Table) -> Result<u64> {
     execution.require_unrestricted(cx)?;
     let (mut writer, mut row, mut count) = (Writer::new(cx, &Arc::new(table))?, Vec::new(), 0);
     while let Some(values) = execution.next(cx)? {
@@ -168,5 +173,5 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
         writer.insert(cx, &mut row)?;
         count += 1;
     }
-    Ok(Some(count))
+    Ok(count)
 }

@@ -158,6 +158,7 @@ impl<'a> Graph<'a> {
     fn add_table(&mut self, table: &Table) {
         let item = |part| Item { object: table.oid, part };
         let own = |id| Item::column(table.oid, id);
+        table.materialized.iter().for_each(|it| self.add_query(item(Part::Whole), &it.view));
         for column in &table.columns {
             self.add_type(own(column.id), column);
             let Some(expression) = column.expression() else { continue };
@@ -170,8 +171,13 @@ impl<'a> Graph<'a> {
             let (dependent, constraint) = (item(Part::Index(index.oid)), table.constraint_of(index.oid));
             let constraint = constraint.map(|constraint| item(Part::Constraint(constraint.oid)));
             self.add(dependent, true, constraint);
-            self.add(constraint.unwrap_or(dependent), true, index.columns().map(own));
+            // A constraint goes with the columns that it names, but not with those in its expressions.
+            let is_named = |id| index.include.contains(&id) || index.keys.iter().any(|key| key.column() == Some(id));
+            for id in index.columns() {
+                self.add(constraint.unwrap_or(dependent), constraint.is_none() || is_named(id), [own(id)]);
+            }
             index.expressions().for_each(|expression| self.add_objects(dependent, &expression.objects));
+            self.add(dependent, false, self.schema.extensions_of(index).map(Item::whole));
         }
         for constraint in &table.constraints {
             let dependent = item(Part::Constraint(constraint.oid));
@@ -185,7 +191,9 @@ impl<'a> Graph<'a> {
                     self.add(dependent, false, key.parent_columns.iter().map(|id| Item::column(key.parent, *id)));
                     self.add_objects(dependent, &[key.parent_index]);
                 }
-                ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => {}
+                ConstraintKind::PrimaryKey { .. }
+                | ConstraintKind::Unique { .. }
+                | ConstraintKind::Exclusion { .. } => {}
             }
         }
     }

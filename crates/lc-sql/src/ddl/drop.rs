@@ -11,7 +11,7 @@ use super::dependency::{Edge, Graph, Item, Part};
 use super::{locality, lookup, noun, region_schema, save, sequence};
 use crate::access::{self, Privileges, Use};
 use crate::context::Context;
-use crate::schema::{ColumnDefault, Object, Oid, Relation};
+use crate::schema::{ColumnDefault, Object, Oid, Relation, Table};
 
 /// The most dependents that a message lists.
 const LISTED_MAX: usize = 100;
@@ -168,15 +168,11 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
     fire_for_truncate(cx, &all, Timing::Before)?;
     for &oid in &all {
         lookup::require_no_deferred_checks(cx, "TRUNCATE", oid)?;
-        let mut table = lookup::table(cx, oid)?;
+        let table = lookup::table(cx, oid)?;
         if !named.contains(&oid) {
             cx.session.notice(error!(SUCCESSFUL_COMPLETION, "truncate cascades to table \"{}\"", table.name));
         }
-        table.rewrites.clear();
-        for storage in table.storages_mut() {
-            cx.txn.drop_storage(std::mem::replace(storage, cx.txn.create_storage()?))?;
-        }
-        save(cx, table)?;
+        empty_table(cx, table)?;
         if restart_identity {
             for owned in sequence::lock_owned(cx, oid)? {
                 super::rights::require_ownership(cx, owned)?;
@@ -185,6 +181,15 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
         }
     }
     fire_for_truncate(cx, &all, Timing::After)
+}
+
+/// Gives a locked table new storage.
+pub(super) fn empty_table(cx: &mut Context, mut table: Table) -> Result<Table> {
+    table.rewrites.clear();
+    for storage in table.storages_mut() {
+        cx.txn.drop_storage(std::mem::replace(storage, cx.txn.create_storage()?))?;
+    }
+    save(cx, table.clone()).map(|()| table)
 }
 
 fn fire_for_truncate(cx: &mut Context, tables: &[Oid], timing: Timing) -> Result<()> {

@@ -30,8 +30,8 @@ pub(super) fn create(cx: &mut Context, name: &str, if_not_exists: bool, schema: 
     } else {
         namespace::for_new(cx, &Name::new(schema, name), false)?
     };
-    if Type::from_name(name).is_some() {
-        names::claim(cx, ObjectKind::Type, namespace, name)?;
+    for ty in Type::BUILT_IN.iter().filter(|ty| ty.extension() == Some(name)) {
+        names::claim(cx, ObjectKind::Type, namespace, ty.name())?;
     }
     let mut header = names::header(cx, namespace, name)?;
     header.comment = Some((*comment).to_owned());

@@ -1,13 +1,15 @@
 //! `CREATE INDEX`.
 
-use lc_sql_syntax::ast::{CreateIndex, Expr, ExprKind, IndexElement, ObjectKind};
+use lc_sql_syntax::ast::{CreateIndex, Expr, ExprKind, IndexElement, Literal, ObjectKind};
 use lc_sql_syntax::parse_expr;
-use lc_sql_types::{Collation, Error, Result, Type, TypeKind, bail, error};
+use lc_sql_txn::LockMode;
+use lc_sql_types::{Collation, Environment, Result, Terms, Type, TypeKind, bail, error};
 
 use super::{collation, lookup, names, options, save, text, without_position};
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, IndexPhase, KeySource, Table};
+use crate::schema::operator_class::{CLASSES, Class};
+use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, IndexPhase, KeySource, Method, Table};
 use crate::table::build_index;
 
 pub(super) const COLUMNS_MAX: usize = 32;
@@ -32,24 +34,39 @@ pub(super) fn claim_name(cx: &mut Context, table: &Table, create: &CreateIndex) 
 
 /// The index of a statement, without an oid, a name and storage.
 pub(super) fn define(cx: &mut Context, table: &Table, create: &CreateIndex) -> Result<Index> {
-    let hash = match create.method.as_deref().unwrap_or("btree") {
-        "btree" => false,
-        "hash" => true,
-        method @ ("gin" | "gist" | "spgist" | "brin") => {
-            return Err(Error::unsupported(format_args!("access method \"{method}\"")));
-        }
-        method => bail!(UNDEFINED_OBJECT, "access method \"{method}\" does not exist"),
-    };
-    let is_simple = matches!(create.elements[..], [IndexElement { descending: false, nulls_first: false, .. }]);
-    if hash && (create.unique || !create.include.is_empty() || !is_simple) {
-        bail!(FEATURE_NOT_SUPPORTED, "access method \"hash\" supports only non-unique indexes on one unordered column");
-    }
+    let method = method(create)?;
     let predicate = create.predicate.as_ref().map(|expr| predicate(cx, table, expr)).transpose()?;
-    let keys = create.elements.iter().map(|element| key(cx, table, element)).collect::<Result<_>>()?;
+    let keys = create.elements.iter().map(|element| key(cx, table, method, element)).collect::<Result<_>>()?;
     let include = create.include.iter().map(|name| Ok(column(table, name)?.id)).collect::<Result<_>>()?;
     let (unique, nulls_not_distinct, options) =
         (create.unique, create.nulls_not_distinct, options::new(&create.options)?);
-    Ok(Index { predicate, unique, nulls_not_distinct, hash, options, ..plain(keys, include)? })
+    Ok(with_layout(Index { predicate, unique, nulls_not_distinct, method, options, ..plain(keys, include)? }))
+}
+
+fn method(create: &CreateIndex) -> Result<Method> {
+    let name = create.method.as_deref().unwrap_or("btree");
+    let Some(method) = Method::ALL.into_iter().find(|it| it.name() == name) else {
+        bail!(UNDEFINED_OBJECT, "access method \"{name}\" does not exist");
+    };
+    let missing = match method {
+        Method::BTree => return Ok(method),
+        _ if create.unique => "unique indexes",
+        Method::Hash | Method::Gin | Method::Brin if !create.include.is_empty() => "included columns",
+        Method::Hash | Method::SpGist if create.elements.len() > 1 => "multicolumn indexes",
+        _ if create.elements.iter().any(|it| it.descending || it.nulls_first) => "a sort order",
+        _ => return Ok(method),
+    };
+    bail!(FEATURE_NOT_SUPPORTED, "access method \"{name}\" does not support {missing}")
+}
+
+/// An ordered index serves more operators than an inverted one, but limits the size of its values.
+pub(super) fn with_layout(mut index: Index) -> Index {
+    let is_small = |ty: Type| ty.subtype().unwrap_or(ty).length() > 0 || matches!(ty, Type::INET | Type::CIDR);
+    let terms = Vec::from_iter(index.keys.iter().map(|key| index.class_of(key).map(|class| class.terms)));
+    let fits_order = index.keys.iter().zip(&terms).all(|(key, terms)| *terms == Some(Terms::Whole) && is_small(key.ty));
+    let is_ordered = fits_order || !index.exclusion.is_empty();
+    index.keys.iter_mut().zip(terms).for_each(|(key, terms)| key.terms = terms.filter(|_| !is_ordered));
+    index
 }
 
 /// A plain index without a name and without entries.
@@ -72,7 +89,8 @@ fn plain(keys: Vec<IndexKey>, include: Vec<ColumnId>) -> Result<Index> {
         unique: false,
         nulls_not_distinct: false,
         deferrable: false,
-        hash: false,
+        method: Method::BTree,
+        exclusion: Vec::new(),
         options: Vec::new(),
         comment: None,
         versions: Vec::new(),
@@ -144,12 +162,19 @@ fn plain_key(cx: &mut Context, table: &Table, expr: &Expr) -> Result<IndexKey> {
 
 fn new_key(source: KeySource, ty: Type, collation: Collation) -> IndexKey {
     let (descending, nulls_first, names_collation, order) = (false, false, false, Collation::DEFAULT);
-    IndexKey { source, ty, descending, nulls_first, class: None, collation, names_collation, order }
+    IndexKey { source, ty, descending, nulls_first, class: None, collation, names_collation, order, terms: None }
 }
 
 /// Completes a key with the collation and the operator class that its definition names.
-fn ordered(cx: &Context, mut key: IndexKey, named: Option<Collation>, operators: Option<&str>) -> Result<IndexKey> {
-    key.class = class(cx, key.ty, operators)?;
+fn ordered(
+    cx: &mut Context,
+    mut key: IndexKey,
+    method: Method,
+    named: Option<Collation>,
+    operators: Option<&str>,
+) -> Result<IndexKey> {
+    key.class =
+        if method.has_classes() { other_class(cx, method, key.ty, operators) } else { class(cx, key.ty, operators) }?;
     if let Some(named) = named.filter(|named| *named != key.collation && Collation::applies_to(key.ty)) {
         (key.collation, key.names_collation) = (named, true);
     }
@@ -159,15 +184,45 @@ fn ordered(cx: &Context, mut key: IndexKey, named: Option<Collation>, operators:
     Ok(key)
 }
 
-fn key(cx: &mut Context, table: &Table, element: &IndexElement) -> Result<IndexKey> {
+fn key(cx: &mut Context, table: &Table, method: Method, element: &IndexElement) -> Result<IndexKey> {
     let (descending, nulls_first) = (element.descending, element.nulls_first);
     let key = IndexKey { descending, nulls_first, ..plain_key(cx, table, &element.expr)? };
     let named = collation::written(cx, element.collation.as_ref(), key.ty).map_err(without_position)?;
-    ordered(cx, key, element.collation.as_ref().map(|_| named), element.operator_class.as_ref().map(|it| &*it.name))
+    let options = element
+        .class_options
+        .iter()
+        .map(|it| format!("{}={}", it.name, Literal::String(it.value.clone().unwrap_or_default())));
+    let options = Some(Vec::from_iter(options).join(", ")).filter(|it| !it.is_empty()).map(|it| format!(" ({it})"));
+    let class = element.operator_class.as_ref().map(|it| it.name.clone() + options.as_deref().unwrap_or_default());
+    ordered(cx, key, method, element.collation.as_ref().map(|_| named), class.as_deref())
 }
 
-pub(super) fn column_key(cx: &Context, column: &Column) -> Result<IndexKey> {
-    ordered(cx, new_key(KeySource::Column(column.id), column.ty, column.collation), None, None)
+pub(super) fn column_key(cx: &mut Context, column: &Column) -> Result<IndexKey> {
+    ordered(cx, new_key(KeySource::Column(column.id), column.ty, column.collation), Method::BTree, None, None)
+}
+
+/// Like [`class`], for the other access methods. `written` may end with parameters, which have no effect.
+fn other_class(cx: &mut Context, method: Method, ty: Type, written: Option<&str>) -> Result<Option<String>> {
+    let (name, exists) =
+        (written.and_then(|it| it.split(' ').next()), |it: &&Class| it.extension.is_none_or(|it| cx.has_extension(it)));
+    let (method_name, type_name) = (method.name(), ty.display(cx));
+    let class = match (Class::find(method, ty, name).filter(exists), name) {
+        (Some(class), _) => class,
+        (None, None) => bail!(
+            UNDEFINED_OBJECT,
+            "data type {type_name} has no default operator class for access method \"{method_name}\""
+        ),
+        (None, Some(name)) if CLASSES.iter().filter(exists).any(|it| it.method == method && it.name == name) => {
+            bail!(DATATYPE_MISMATCH, "operator class \"{name}\" does not accept data type {type_name}")
+        }
+        (None, Some(name)) => {
+            bail!(UNDEFINED_OBJECT, "operator class \"{name}\" does not exist for access method \"{method_name}\"")
+        }
+    };
+    lookup::with_locks(cx, LockMode::AccessShare, |cx| {
+        Ok(((), Vec::from_iter(class.extension.and_then(|it| Some(cx.schema.extension(it)?.oid)))))
+    })?;
+    Ok(written.filter(|it| !class.is_default || it.contains(' ')).map(str::to_owned))
 }
 
 /// Checks an operator class. None is the type's default.
@@ -182,6 +237,7 @@ fn class(cx: &Context, ty: Type, name: Option<&str>) -> Result<Option<String>> {
         "bpchar_pattern" => (ty == Type::BPCHAR, false),
         "text" => (is_text, true),
         "array" => (ty.is_array(), true),
+        "range" => (ty.subtype().is_some(), true),
         "enum" => (ty.kind() == TypeKind::Enum, true),
         other => match Type::from_name(other) {
             Some(named) => (named == ty, true),
@@ -203,7 +259,7 @@ pub(super) fn rebind(cx: &mut Context, from: &Table, index: &Index, to: &Table) 
             KeySource::Expression(expression) => parse_expr(&expression.sql)?,
         };
         let plain = IndexKey { descending: key.descending, nulls_first: key.nulls_first, ..plain_key(cx, to, &expr)? };
-        *key = ordered(cx, plain, key.names_collation.then_some(key.collation), key.class.as_deref())?;
+        *key = ordered(cx, plain, index.method, key.names_collation.then_some(key.collation), key.class.as_deref())?;
     }
     for id in &mut index.include {
         *id = column(to, &from.column(*id).name)?.id;
@@ -211,5 +267,5 @@ pub(super) fn rebind(cx: &mut Context, from: &Table, index: &Index, to: &Table) 
     if let Some(old) = &mut index.predicate {
         *old = predicate(cx, to, &parse_expr(&old.sql)?)?;
     }
-    Ok(index)
+    Ok(with_layout(index))
 }

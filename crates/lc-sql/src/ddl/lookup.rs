@@ -78,10 +78,12 @@ pub(super) fn object(cx: &Context, oid: Oid) -> Result<Object> {
     cx.schema.object(object_of(&cx.schema, oid)).cloned().ok_or_else(|| Error::internal("a locked object is missing"))
 }
 
-/// A copy of a locked table.
+/// A copy of a locked table or materialized view.
 pub(super) fn table(cx: &Context, oid: Oid) -> Result<Table> {
-    require_kind(&cx.schema, oid, ObjectKind::Table)?;
-    cx.schema.table(oid).map(|table| Table::clone(table)).ok_or_else(|| Error::internal("a locked table is missing"))
+    match cx.schema.table(oid) {
+        Some(table) => Ok(Table::clone(table)),
+        None => require_kind(&cx.schema, oid, ObjectKind::Table).and(Err(Error::internal("a locked table is missing"))),
+    }
 }
 
 /// The object that a type depends on.
@@ -99,6 +101,7 @@ pub(super) fn lock_declared(cx: &mut Context, resolve: impl Fn(&Context) -> Resu
 
 pub(super) fn kind_of(relation: Relation) -> ObjectKind {
     match relation {
+        Relation::Table(table) if table.materialized.is_some() => ObjectKind::MaterializedView,
         Relation::Table(_) => ObjectKind::Table,
         Relation::View(_) => ObjectKind::View,
         Relation::Sequence(_) => ObjectKind::Sequence,

@@ -128,8 +128,13 @@ pub(crate) fn select(cx: &mut Context, scope: ReindexScope, name: &Name) -> Resu
         if !is_possible(cx, table)? {
             return Ok(None);
         }
-        indexes
-            .extend(table.indexes.iter().filter(|it| only.map_or(it.is_ready(), |oid| oid == it.oid)).map(|it| it.oid));
+        indexes.extend(
+            table
+                .indexes
+                .iter()
+                .filter(|it| only.map_or(it.is_ready() && it.exclusion.is_empty(), |oid| oid == it.oid))
+                .map(|it| it.oid),
+        );
     }
     Ok(Some(indexes).filter(|all| !all.is_empty()))
 }
@@ -138,6 +143,9 @@ pub(crate) fn select(cx: &mut Context, scope: ReindexScope, name: &Name) -> Resu
 pub(crate) fn add_copy(cx: &mut Context, oid: Oid) -> Result<Option<Oid>> {
     let (table, at) = open(cx, oid, MODE)?;
     let index = table.indexes[at].clone();
+    if !index.exclusion.is_empty() {
+        bail!(FEATURE_NOT_SUPPORTED, "concurrent index creation for exclusion constraints is not supported");
+    }
     if !index.is_ready() {
         return Ok(None);
     }

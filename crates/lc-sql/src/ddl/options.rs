@@ -24,9 +24,19 @@ const NUMBERS: &[(&str, f64, f64)] = &[
     ("autovacuum_multixact_freeze_max_age", 1e4, 2e9),
     ("autovacuum_multixact_freeze_table_age", 0.0, 2e9),
     ("vacuum_cleanup_index_scale_factor", 0.0, 1e10),
+    ("gin_pending_list_limit", 64.0, i32::MAX as f64),
+    ("pages_per_range", 1.0, 131_072.0),
 ];
-const SWITCHES: &[&str] =
-    &["autovacuum_enabled", "vacuum_truncate", "vacuum_index_cleanup", "user_catalog_table", "deduplicate_items"];
+const SWITCHES: &[&str] = &[
+    "autovacuum_enabled",
+    "vacuum_truncate",
+    "vacuum_index_cleanup",
+    "user_catalog_table",
+    "deduplicate_items",
+    "fastupdate",
+    "autosummarize",
+    "buffering",
+];
 
 pub(super) fn new(given: &[NamedOption]) -> Result<Vec<String>> {
     let mut options = Vec::new();
@@ -42,7 +52,7 @@ pub(super) fn set(options: &mut Vec<String>, given: &[NamedOption]) -> Result<()
         let name = of_toast.unwrap_or(name);
         let is_valid = match NUMBERS.iter().find(|(known, ..)| *known == name) {
             Some(&(_, min, max)) => value.parse().is_ok_and(|number: f64| (min..=max).contains(&number)),
-            None if name == "vacuum_index_cleanup" && value.eq_ignore_ascii_case("auto") => true,
+            None if matches!(name, "vacuum_index_cleanup" | "buffering") && value.eq_ignore_ascii_case("auto") => true,
             None if SWITCHES.contains(&name) => parse_bool(value).is_some(),
             None => bail!(INVALID_PARAMETER_VALUE, "unrecognized parameter \"{name}\""),
         };

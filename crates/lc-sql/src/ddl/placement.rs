@@ -30,6 +30,10 @@ pub(super) fn check_definitions(schema: &Schema) -> Result<()> {
 }
 
 fn check_unique_keys(regions: &Regions, table: &Table) -> Result<()> {
+    if let Some(index) = table.indexes.iter().find(|index| !index.exclusion.is_empty() && !table.is_key_local(index)) {
+        let what = format!("exclusion constraint \"{}\" across the regions of a table", index.name);
+        return Err(lc_sql_types::Error::unsupported(what).with_hint("Add the region column to it, WITH =."));
+    }
     let Some(super_region) = table.partitions.iter().find_map(|it| regions.super_region_of(it)) else { return Ok(()) };
     let mut shared = table.indexes.iter().filter(|index| index.unique && !table.is_key_local(index));
     let Some(index) = shared.find(|index| table.random_columns(index).next().is_none()) else { return Ok(()) };

@@ -86,7 +86,7 @@ fn require_unused(cx: &Context, table: &Table, column: &Column) -> Result<()> {
         bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used in a policy definition");
     }
     for object in cx.schema.objects() {
-        if let Object::View(view) = object
+        if let Some(view) = object.view_query()
             && is_read(view)
         {
             let error = error!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used by a view or rule");

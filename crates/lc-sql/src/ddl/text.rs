@@ -85,13 +85,16 @@ pub(super) fn rename_column(object: &mut Object, from: &str, to: &str) -> Result
 
 /// The views that an object is or contains.
 pub(super) fn views_mut(object: &mut Object) -> Vec<&mut View> {
-    match object {
-        Object::View(view) => vec![Arc::make_mut(view)],
-        other => {
-            let policies = other.policies_mut().into_iter().flatten();
-            policies.flat_map(|it| it.using.iter_mut().chain(&mut it.check)).map(Arc::make_mut).collect()
+    let (policies, materialized) = match object {
+        Object::View(view) => return vec![Arc::make_mut(view)],
+        Object::Table(table) => {
+            let table = Arc::make_mut(table);
+            (&mut table.security.policies, &mut table.materialized)
         }
-    }
+        _ => return Vec::new(),
+    };
+    let conditions = policies.iter_mut().flat_map(|it| it.using.iter_mut().chain(&mut it.check));
+    conditions.chain(materialized.iter_mut().map(|it| &mut it.view)).map(Arc::make_mut).collect()
 }
 
 /// The texts of an object that are whole queries.
@@ -153,9 +156,14 @@ pub(super) fn qualified_name(schema: &Schema, oid: Oid) -> Option<Name> {
     Some(Name::new(Some(namespace_name(schema, namespace)?), name))
 }
 
+/// The name of a user's or an extension's type, with its namespace.
+fn qualified_type(schema: &Schema, ty: Type) -> Option<Name> {
+    let (namespace, name) = schema.name_of_type(ty)?;
+    Some(Name::new(Some(namespace_name(schema, namespace)?), name))
+}
+
 pub(super) fn add_cast(schema: &Schema, expr: &mut Expr, ty: Type) {
-    let name = lookup::definition_of(schema, ty).and_then(|oid| qualified_name(schema, oid));
-    let name = name.unwrap_or_else(|| Name::new(Some("pg_catalog"), ty.name()));
+    let name = qualified_type(schema, ty).unwrap_or_else(|| Name::new(Some("pg_catalog"), ty.name()));
     let ty = Box::new(TypeName { name, modifiers: Vec::new(), array: ty.is_array() });
     expr.kind = ExprKind::Cast { operand: Box::new(expr.clone()), ty };
 }
@@ -186,14 +194,23 @@ fn qualify(cx: &Context, new: &Schema, known: Known, visit: impl FnOnce(&mut Qua
     let bound = if let Known::Bound(it) = known { Some(it) } else { None };
     let literals = bound.iter().flat_map(|bound| &bound.literals).map(|(at, ty, _)| (*at, *ty));
     let literals = literals.filter(|(at, ty)| *at > 0 && has_unstable_text(*ty)).collect();
-    let mut qualifier = Qualifier { cx, new, known, literals, objects: BTreeSet::new(), outcome: Ok(()) };
+    let mut qualifier = Qualifier {
+        cx,
+        new,
+        known,
+        literals,
+        objects: bound.map(|it| it.extensions.clone()).unwrap_or_default(),
+        outcome: Ok(()),
+    };
     visit(&mut qualifier);
     qualifier.outcome.map(|()| qualifier.objects.into_iter().collect())
 }
 
 /// True if the meaning of a literal can depend on the schema, the settings or the time.
 fn has_unstable_text(ty: Type) -> bool {
-    ty.base().kind() == TypeKind::Enum || ty.base().is_reg() || ty.base().category() == 'D'
+    ty.base().kind() == TypeKind::Enum
+        || ty.base().is_reg()
+        || ty.base().subtype().unwrap_or(ty.base()).category() == 'D'
 }
 
 /// Reads names and literals as `cx` does, and writes them in full as they are in `new`.
@@ -319,7 +336,7 @@ impl Visitor for Qualifier<'_> {
     fn type_name(&mut self, name: &mut TypeName) {
         if let Ok(ty) = resolve_declared(self.cx, name).map(|it| it.named())
             && let Some(oid) = lookup::definition_of(&self.cx.schema, ty)
-            && let Some(qualified) = qualified_name(self.new, oid)
+            && let Some(qualified) = qualified_type(self.new, ty)
         {
             (name.name, name.array) = (qualified, ty.is_array());
             self.objects.insert(oid);

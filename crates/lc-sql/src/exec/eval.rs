@@ -4,8 +4,8 @@ use std::mem;
 
 use lc_sql_syntax::ast::{IsTest, Quantifier};
 use lc_sql_types::{
-    Array, Call, Comparison, Environment, Error, Result, Type, VALUE_BYTES_MAX, Value, bail, json_to_fields,
-    jsonb_assign, jsonb_subscript,
+    Array, Call, Comparison, Environment, Error, Result, Type, VALUE_BYTES_MAX, Value, bail, hstore_assign, hstore_get,
+    json_to_fields, jsonb_assign, jsonb_subscript,
 };
 use smallvec::SmallVec;
 
@@ -214,6 +214,7 @@ impl Machine<'_, '_> {
                 bail!(NULL_VALUE_NOT_ALLOWED, "subscript in assignment must not be null")
             }
             (Op::SetElement, [json, path @ .., new]) if expr.ty == Type::JSONB => jsonb_assign(json, path, new),
+            (Op::SetElement, [hstore, key, new]) if expr.ty == Type::HSTORE => hstore_assign(hstore, key, new),
             (Op::SetElement, [array, path @ .., new]) => {
                 let mut array = array.clone();
                 Array::assign(&mut array, path, new.clone()).map(|()| array)
@@ -229,6 +230,7 @@ impl Machine<'_, '_> {
             }
             (_, args) if args.iter().any(Value::is_null) => Ok(Value::Null),
             (Op::Element, [Value::Array(array), subscripts @ ..]) => Ok(array.get(subscripts)),
+            (Op::Element, [hstore, key]) if expr.ty == Type::TEXT => hstore_get(hstore, key),
             (Op::Element, [json, path @ ..]) => jsonb_subscript(json, path),
             (Op::Slice, [Value::Array(array), bounds @ ..]) => array.slice(bounds),
             (Op::SortedRows, [Value::Array(array)]) => {

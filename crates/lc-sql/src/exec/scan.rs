@@ -10,9 +10,12 @@ use super::eval::sorted_set;
 use super::rows::RowSet;
 use super::{Inputs, Machine, Rows};
 use crate::access::{self, Use};
-use crate::plan::node::{Functions, IndexPath, Probe, Scan, SystemScan};
+use crate::plan::node::{Functions, IndexPath, Probe, Scan, SystemScan, TermLookup};
 use crate::plan::{Expr, Op};
-use crate::table::{Reader, index_range, likely_partition, readable, request_rerun, require_readable, row_storage};
+use crate::schema::Index;
+use crate::table::{
+    Reader, TermSearch, index_range, likely_partition, readable, request_rerun, require_readable, row_storage,
+};
 
 /// The values to look up in one key, in ascending order.
 type Choices = SmallVec<[Value; 1]>;
@@ -77,6 +80,8 @@ struct Lookups {
     unread: Partitions,
     /// If there are any, the current unique key until its row is found.
     unfound: Option<Vec<Value>>,
+    /// Set while the current path is that of an inverted index.
+    terms: Option<Box<TermSearch>>,
 }
 
 /// Fails, either to run again with more partitions or because the session may not read them.
@@ -87,6 +92,31 @@ fn widen<T>(scan: &Scan, partitions: Partitions, m: &mut Machine) -> Result<T> {
 }
 
 impl Lookups {
+    /// False if the index cannot exclude any row.
+    fn start_path(&mut self, index: &Index, path: &IndexPath, partitions: Partitions, m: &mut Machine) -> Result<bool> {
+        self.terms = None;
+        if index.is_inverted() {
+            let mut conditions = Vec::new();
+            for TermLookup { key, terms, operator, operand } in &path.terms {
+                let query = terms.lookup(operator, &m.eval(operand)?, m.cx)?;
+                conditions.extend((!query.matches_all()).then_some((*key, query)));
+            }
+            self.terms = (!conditions.is_empty())
+                .then(|| TermSearch::new(m.cx, m.snapshot, index, partitions, conditions).into());
+            return Ok(self.terms.is_some());
+        }
+        self.choices.clear();
+        for (probe, key) in path.equal.iter().zip(&index.keys) {
+            let mut values = choices(probe, m)?;
+            if key.order.is_linguistic() {
+                values.sort_by_cached_key(|value| key.order.sort_key(value));
+            }
+            self.choices.push(values);
+        }
+        self.combinations = 0..self.choices.iter().map(Choices::len).product();
+        Ok(true)
+    }
+
     /// Starts the reader on the next range. False if there is none.
     fn open_next(&mut self, scan: &Scan, reader: &mut Reader, m: &mut Machine) -> Result<bool> {
         if let Some(key) = self.unfound.take() {
@@ -97,18 +127,17 @@ impl Lookups {
         }
         loop {
             m.tick()?;
+            if let Some(id) = self.terms.as_mut().map_or(Ok(None), |search| search.next(m.cx))? {
+                reader.scan_row(m.snapshot, id);
+                return Ok(true);
+            }
             let Some(mut combination) = self.combinations.next() else {
                 let Some(path) = scan.paths.get(self.started_paths) else { return Ok(false) };
                 self.started_paths += 1;
-                self.choices.clear();
-                for (probe, key) in path.equal.iter().zip(&scan.table.indexes[path.index].keys) {
-                    let mut values = choices(probe, m)?;
-                    if key.order.is_linguistic() {
-                        values.sort_by_cached_key(|value| key.order.sort_key(value));
-                    }
-                    self.choices.push(values);
+                if !self.start_path(&scan.table.indexes[path.index], path, reader.partitions(), m)? {
+                    reader.scan(m.snapshot);
+                    return Ok(true);
                 }
-                self.combinations = 0..self.choices.iter().map(Choices::len).product();
                 continue;
             };
             let path = &scan.paths[self.started_paths - 1];
@@ -146,7 +175,15 @@ impl TableState {
     pub fn next(&mut self, scan: &Scan, starting: bool, m: &mut Machine) -> Result<bool> {
         let reader = self.reader.get_or_insert_with(|| Reader::new(&scan.table, &scan.needed));
         if starting {
-            (self.lookups.started_paths, self.lookups.combinations) = (0, 0..0);
+            if scan.table.materialized.as_ref().is_some_and(|it| !it.is_populated) {
+                return Err(lc_sql_types::error!(
+                    OBJECT_NOT_IN_PREREQUISITE_STATE,
+                    "materialized view \"{}\" has not been populated",
+                    scan.table.name
+                )
+                .with_hint("Use the REFRESH MATERIALIZED VIEW command."));
+            }
+            (self.lookups.started_paths, self.lookups.combinations, self.lookups.terms) = (0, 0..0, None);
             let wanted = m.scanned_partitions(scan, false)?;
             let read = wanted & m.snapshot.partitions();
             (self.lookups.unread, self.lookups.unfound) = (wanted - read, None);

@@ -6,7 +6,7 @@ use lc_sql_types::{Comparison, Result, Type};
 
 use super::estimate::{ENTRY_COST, FETCH_COST, FEW, Goal, SEEK_COST, TABLE_ROWS_MIN, table_rows};
 use super::logic::implies;
-use super::node::{Estimate, IndexPath, Node, PatternKind, Probe, Scan, SortKey, Step, SystemScan};
+use super::node::{Estimate, IndexPath, Node, PatternKind, Probe, Scan, SortKey, Step, SystemScan, TermLookup};
 use super::search::Search;
 use super::selectivity::Spread;
 use super::{Expr, Op, Planner, Slot};
@@ -16,6 +16,8 @@ use crate::table::{self, Rules};
 
 /// The most combinations of several `IN` lists that are looked up.
 const COMBINATIONS_MAX: f64 = 1000.0;
+/// The guess for the rows that have a term. It is low, because a scan for a rare term costs more than a lookup of a common one.
+const TERM_SHARE: f64 = 0.002;
 
 /// The keys and the predicate of an index, over the slots of one scan.
 pub(crate) struct IndexShape {
@@ -53,7 +55,18 @@ impl IndexShape {
 impl IndexPath {
     fn new(index: usize, backward: bool) -> IndexPath {
         let (low, high, (equal, conditions)) = (Bound::Unbounded, Bound::Unbounded, Default::default());
-        IndexPath { index, equal, low, high, skips_nulls: false, pattern: None, backward, covering: None, conditions }
+        IndexPath {
+            index,
+            equal,
+            low,
+            high,
+            skips_nulls: false,
+            pattern: None,
+            backward,
+            covering: None,
+            terms: vec![],
+            conditions,
+        }
     }
 }
 
@@ -75,6 +88,7 @@ struct Access {
 /// A table that is being planned.
 struct Source<'a> {
     scan: &'a Scan,
+    rows: f64,
     shapes: Vec<IndexShape>,
     /// The expected size of each index.
     entries: Vec<f64>,
@@ -123,7 +137,7 @@ impl Planner<'_, '_> {
         let (table, given) = (&scan.table, conditions.len());
         let (rules, rows) = (table::rules(self.cx, table)?, table_rows(self.cx, table.storage, table.partitions)?);
         let shapes = (0..table.indexes.len()).map(|index| IndexShape::new(table, &rules, index, scan.first)).collect();
-        let mut source = Source { scan: &scan, shapes, entries: vec![] };
+        let mut source = Source { scan: &scan, rows, shapes, entries: vec![] };
         let search = Search::new(conditions, scan.first..=scan.row_id());
         let is_measured = rows > TABLE_ROWS_MIN && !source.is_lookup(&search);
         if is_measured {
@@ -173,6 +187,8 @@ impl Planner<'_, '_> {
         let (shape, descriptor) = (&source.shapes[index], &source.scan.table.indexes[index]);
         if !shape.is_usable || !shape.covers(&search.conditions) {
             return None;
+        } else if !descriptor.is_ordered() {
+            return self.inverted_access(source, index, search);
         }
         let (sorted, backward) = source.direction(index, search, goal);
         let mut path = IndexPath::new(index, backward);
@@ -219,6 +235,32 @@ impl Planner<'_, '_> {
             if single { goal.order.len() } else { sorted },
         );
         Some(Access { paths: vec![path], used, cost, found, sorted, single, is_lookup: is_unique })
+    }
+
+    fn inverted_access(&self, source: &Source, index: usize, search: &Search) -> Option<Access> {
+        let mut path = IndexPath::new(index, false);
+        for (key, (value, descriptor)) in
+            source.shapes[index].keys.iter().zip(&source.scan.table.indexes[index].keys).enumerate()
+        {
+            let terms = descriptor.terms?;
+            for (condition, operator, operand) in search.served_by(value, terms) {
+                if operand
+                    .as_constant()
+                    .is_none_or(|it| terms.lookup(operator, it, self.cx).is_ok_and(|it| !it.matches_all()))
+                {
+                    path.terms.push(TermLookup { key, terms, operator, operand: operand.clone() });
+                    path.conditions.push(condition.clone());
+                }
+            }
+        }
+        // Statistics know only whole values, and the entries of a partial index outnumber its rows.
+        let shares = path
+            .conditions
+            .iter()
+            .map(|it| if let Op::Compare(_) = it.op { self.estimator.selectivity([it]) } else { TERM_SHARE });
+        let found = source.rows * shares.reduce(f64::min)?;
+        let cost = path.terms.len() as f64 * SEEK_COST + found * FETCH_COST;
+        Some(Access { paths: vec![path], cost, found, ..Access::default() })
     }
 
     /// Looks up each alternative of an `OR` in an index.

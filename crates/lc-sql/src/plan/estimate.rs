@@ -96,7 +96,7 @@ impl Program {
 impl Planner<'_, '_> {
     /// Guesses from the indexes, for the columns that have no statistics.
     pub(super) fn note_spreads(&mut self, scan: &Scan, rows: f64) {
-        for index in &scan.table.indexes {
+        for index in scan.table.indexes.iter().filter(|index| index.is_ordered()) {
             let Some((column, ty)) = index.keys.first().and_then(|key| Some((key.column()?, key.ty))) else { continue };
             let unique = index.unique && index.keys.len() == 1 && index.predicate.is_none();
             if unique || ty.kind() != TypeKind::Enum && ty != Type::BOOL {

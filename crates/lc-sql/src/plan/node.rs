@@ -107,8 +107,19 @@ pub(crate) struct IndexPath {
     pub backward: bool,
     /// The positions of the first keys' columns, if no other column is needed. Then no row is fetched.
     pub covering: Option<Vec<usize>>,
+    /// For an inverted index, in place of all of the above. The rows that it finds are tested again.
+    pub terms: Vec<TermLookup>,
     /// The conditions that the path implements, for `EXPLAIN`.
     pub conditions: Vec<Expr>,
+}
+
+/// `key operator operand`.
+#[derive(Clone)]
+pub(crate) struct TermLookup {
+    pub key: usize,
+    pub terms: lc_sql_types::Terms,
+    pub operator: &'static str,
+    pub operand: Expr,
 }
 
 #[derive(Clone, Copy)]

@@ -3,7 +3,7 @@
 use std::ops::{Bound, RangeInclusive};
 
 use lc_sql_syntax::ast::IsTest;
-use lc_sql_types::{Comparison, Type, Value, like_prefix, regex_prefix};
+use lc_sql_types::{Collation, Comparison, Terms, Type, Value, like_prefix, regex_prefix};
 
 use super::node::{PatternKind, Probe, Scan};
 use super::regions::generated_region;
@@ -126,6 +126,26 @@ impl Search {
         let found = excluded.or_else(|| self.compared(key, weak).map(|(index, value)| (index, Bound::Included(value))));
         used.extend(found.as_ref().map(|(index, _)| index));
         found.map_or(Bound::Unbounded, |(_, bound)| bound.map(|value| value.without_sort_key().clone()))
+    }
+
+    /// The conditions on a key that its terms serve, each with its operator and its other operand.
+    pub fn served_by<'s>(
+        &'s self,
+        key: &'s Expr,
+        terms: Terms,
+    ) -> impl Iterator<Item = (&'s Expr, &'static str, &'s Expr)> {
+        self.conditions.iter().filter_map(move |condition| {
+            let (symbol, collation, [left, right]) = (match &condition.op {
+                Op::Call(callee) => (callee.function.signature.name, callee.collation, &condition.args[..]),
+                Op::Compare(Comparison::Eq) => ("=", Collation::DEFAULT, &condition.args[..]),
+                _ => return None,
+            }) else {
+                return None;
+            };
+            let operand = if left == key { right } else { Some(left).filter(|_| right == key)? };
+            let operator = terms.serves(symbol, left == key, operand.ty, collation.letters())?;
+            self.is_fixed(operand).then_some((condition, operator, operand))
+        })
     }
 
     /// The conditions that select partitions.

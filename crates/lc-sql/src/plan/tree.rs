@@ -23,9 +23,9 @@ impl Scan {
         let columns = self.table.indexes[index].keys.iter().map_while(|key| key.stored_column());
         let mut positions = Vec::from_iter(columns.map(|column| self.table.position(column)));
         positions.truncate(positions.iter().rposition(|position| self.needed[*position]).map_or(0, |last| last + 1));
-        (0..self.needed.len())
-            .all(|position| !self.needed[position] || positions.contains(&position))
-            .then_some(positions)
+        let is_complete =
+            (0..self.needed.len()).all(|position| !self.needed[position] || positions.contains(&position));
+        (is_complete && self.table.indexes[index].is_ordered()).then_some(positions)
     }
 }
 
@@ -92,6 +92,7 @@ impl Step {
                 for path in &mut scan.paths {
                     all.extend(path.equal.iter_mut().filter_map(Probe::expr));
                     all.extend(path.pattern.as_mut().map(|(_, pattern)| pattern));
+                    all.extend(path.terms.iter_mut().map(|it| &mut it.operand));
                     for bound in [&mut path.low, &mut path.high] {
                         if let Bound::Included(expr) | Bound::Excluded(expr) = bound {
                             all.push(expr);

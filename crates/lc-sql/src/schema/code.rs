@@ -206,6 +206,15 @@ impl Object {
         }
     }
 
+    /// The query and the sources of a view, which may be materialized.
+    pub fn view_query(&self) -> Option<&super::View> {
+        match self {
+            Self::View(view) => Some(view),
+            Self::Table(table) => table.materialized.as_ref().map(|it| &*it.view),
+            _ => None,
+        }
+    }
+
     pub fn policies(&self) -> &[Policy] {
         if let Self::Table(table) = self { &table.security.policies } else { &[] }
     }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use lc_sql_txn::{Partitions, StorageId};
-use lc_sql_types::{Collation, EnumLabel, RuleSet, Type, Value};
+use lc_sql_types::{Collation, EnumLabel, RuleSet, Terms, Type, Value};
 
 use super::{Composite, Declared, Domain, Extension, Function, Locality, Regions, RowSecurity, Statistics, Trigger};
 
@@ -86,6 +86,15 @@ pub(crate) struct Table {
     /// After `DISABLE TRIGGER ALL`, its changes check no foreign keys and do not cascade.
     pub skips_foreign_keys: bool,
     pub security: RowSecurity,
+    pub materialized: Option<Materialized>,
+}
+
+/// What makes a table a materialized view.
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) struct Materialized {
+    /// Only its query and its sources count. See [`Table::as_view`].
+    pub view: Arc<View>,
+    pub is_populated: bool,
 }
 
 /// How a table's rows were copied to a new map.
@@ -153,8 +162,9 @@ pub(crate) struct Index {
     pub nulls_not_distinct: bool,
     /// A deferrable unique index can hold duplicates until its constraint is checked.
     pub deferrable: bool,
-    /// True for `USING hash`, which is stored like any other index.
-    pub hash: bool,
+    pub method: Method,
+    /// For an exclusion constraint, the operator of each key.
+    pub exclusion: Vec<String>,
     pub options: Vec<String>,
     pub comment: Option<String>,
     /// The name and version of each rule set with which the entries were computed.
@@ -162,6 +172,18 @@ pub(crate) struct Index {
     /// It has no entries, and nobody reads or maintains it until it is rebuilt.
     pub is_invalid: bool,
     pub phase: IndexPhase,
+}
+
+/// The access method that an index names. How it is stored depends only on [`IndexKey::terms`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(crate) enum Method {
+    #[default]
+    BTree,
+    Hash,
+    Gin,
+    Gist,
+    SpGist,
+    Brin,
 }
 
 /// What statements do with an index. `ddl/online_index.rs` moves it from one phase to the next.
@@ -188,6 +210,8 @@ pub(crate) struct IndexKey {
     pub names_collation: bool,
     /// The order of the entries, where the default means bytes. So they do not depend on the database's description.
     pub order: Collation,
+    /// Set in all keys of an inverted index, which has an entry for each term of each key.
+    pub terms: Option<Terms>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -213,6 +237,7 @@ pub(crate) enum ConstraintKind {
     Check(Expression),
     PrimaryKey { index: Oid },
     Unique { index: Oid },
+    Exclusion { index: Oid },
     ForeignKey(ForeignKey),
 }
 
@@ -369,7 +394,14 @@ impl Table {
             triggers: Vec::new(),
             skips_foreign_keys: false,
             security: RowSecurity::default(),
+            materialized: None,
         }
+    }
+
+    /// The view whose rows a materialized view stores.
+    pub fn as_view(&self) -> Option<Arc<View>> {
+        let view = &self.materialized.as_ref()?.view;
+        Some(Arc::new(View { header: self.header.clone(), columns: self.columns.clone(), ..View::clone(view) }))
     }
 
     /// The position in a row of the column with this name.
@@ -396,7 +428,7 @@ impl Table {
         self.index(key.index()?)
     }
 
-    /// The primary key or unique constraint that an index implements.
+    /// The constraint that an index implements.
     pub fn constraint_of(&self, index: Oid) -> Option<&Constraint> {
         self.constraints.iter().find(|constraint| constraint.index() == Some(index))
     }
@@ -476,6 +508,28 @@ impl Index {
         self.phase == IndexPhase::Ready
     }
 
+    pub fn is_inverted(&self) -> bool {
+        self.keys[0].terms.is_some()
+    }
+
+    /// The positions of the keys, as an entry has them. Those that an exclusion constraint compares by `=` come first.
+    pub fn stored_order(&self) -> impl Iterator<Item = usize> {
+        let group = move |is_first| {
+            (0..self.keys.len()).filter(move |at| self.exclusion.get(*at).is_none_or(|it| it == "=") == is_first)
+        };
+        group(true).chain(group(false))
+    }
+
+    /// Whether its entries are in the order of its keys.
+    pub fn is_ordered(&self) -> bool {
+        !self.is_inverted() && (self.exclusion.is_empty() || self.stored_order().is_sorted())
+    }
+
+    /// Whether it constrains its table.
+    pub fn is_constraining(&self) -> bool {
+        self.unique || !self.exclusion.is_empty()
+    }
+
     /// False if it is invalid, or records other rules than this node's. Only its bound expressions tell whether it
     /// depends on rules that it does not record, but those do not affect keys that are plain columns.
     pub fn has_current_entries(&self) -> bool {
@@ -502,10 +556,12 @@ impl Index {
 }
 
 impl Constraint {
-    /// The index of a primary key or unique constraint.
+    /// The index of a primary key, or of a unique or exclusion constraint.
     pub fn index(&self) -> Option<Oid> {
         match self.kind {
-            ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => Some(index),
+            ConstraintKind::PrimaryKey { index }
+            | ConstraintKind::Unique { index }
+            | ConstraintKind::Exclusion { index } => Some(index),
             _ => None,
         }
     }

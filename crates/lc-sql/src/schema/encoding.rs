@@ -8,14 +8,14 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{Deferral, Event, ParameterMode, Privilege, Timing, TriggerMode};
 use lc_sql_txn::{Format, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{
-    Collation, EnumLabel, Error, Result, Type, Value, Volatility, bail, decode_value, encode_value, error,
+    Collation, EnumLabel, Error, Result, Terms, Type, Value, Volatility, bail, decode_value, encode_value, error,
 };
 
 use super::{
     Action, Aggregate, Body, Column, ColumnDefault, Composite, Constraint, ConstraintKind, Declared, Domain, Enum,
-    Expression, Extension, ForeignKey, Function, Header, Index, IndexKey, IndexPhase, KeySource, Locality, Namespace,
-    Object, Parameter, Policy, Region, Regions, Rewrite, RowSecurity, Sequence, SourceColumn, Statistics, SuperRegion,
-    Survival, Table, Trigger, View, ZoneConfig, invalid,
+    Expression, Extension, ForeignKey, Function, Header, Index, IndexKey, IndexPhase, KeySource, Locality,
+    Materialized, Method, Namespace, Object, Parameter, Policy, Region, Regions, Rewrite, RowSecurity, Sequence,
+    SourceColumn, Statistics, SuperRegion, Survival, Table, Trigger, View, ZoneConfig, invalid,
 };
 
 const VERSION_MAX: u8 = 2;
@@ -201,8 +201,7 @@ impl Stored for Value {
 
 impl Stored for Type {
     fn write(&self, out: &mut Output) {
-        let is_recent = matches!(self.base(), Type::TID | Type::REFCURSOR | Type::XID8 | Type::CITEXT);
-        out.is_incomplete |= is_recent || self.base().is_row() && self.definition().is_some();
+        out.is_incomplete |= self.is_recent();
         (self.code(), self.is_array()).write(out);
     }
 
@@ -239,15 +238,18 @@ impl Stored for Index {
         self.keys.write(out);
         self.include.write(out);
         invalid::stored_predicate(self).write(out);
-        [self.unique, self.nulls_not_distinct, self.deferrable, self.hash].iter().for_each(|flag| flag.write(out));
+        let is_hash = self.method == Method::Hash;
+        [self.unique, self.nulls_not_distinct, self.deferrable, is_hash].iter().for_each(|flag| flag.write(out));
         self.options.write(out);
         self.comment.write(out);
         out.write_added(&self.versions);
         out.write_added(&self.phase);
+        out.write_added(&Some(self.method).filter(|it| !is_hash && *it != Method::BTree));
+        out.write_added(&self.exclusion);
     }
 
     fn read(input: &mut Input) -> Result<Self> {
-        Ok(invalid::recognize(Index {
+        let index = Index {
             oid: Stored::read(input)?,
             name: Stored::read(input)?,
             storage: Stored::read(input)?,
@@ -257,13 +259,16 @@ impl Stored for Index {
             unique: Stored::read(input)?,
             nulls_not_distinct: Stored::read(input)?,
             deferrable: Stored::read(input)?,
-            hash: Stored::read(input)?,
+            method: if bool::read(input)? { Method::Hash } else { Method::BTree },
             options: Stored::read(input)?,
             comment: Stored::read(input)?,
             versions: input.read_added()?,
             phase: input.read_added()?,
             is_invalid: false,
-        }))
+            exclusion: Vec::new(),
+        };
+        let method = input.read_added::<Option<Method>>()?.unwrap_or(index.method);
+        Ok(invalid::recognize(Index { method, exclusion: input.read_added()?, ..index }))
     }
 }
 
@@ -319,11 +324,12 @@ records! {
     Partitions { 0 }
     Header { oid namespace name owner grant_id comment } + { owner_key created_ms }
     Namespace { header temporary }
-    Table { header storage columns last_column indexes constraints options locality partitions } + { rewrites triggers skips_foreign_keys security }
+    Table { header storage columns last_column indexes constraints options locality partitions } + { rewrites triggers skips_foreign_keys security materialized }
+    Materialized { view is_populated }
     Rewrite { from before after changes }
     Column { id name ty typmod not_null default missing hidden comment } + { collation domain }
     Expression { sql columns objects }
-    IndexKey { source ty descending nulls_first class } + { collation names_collation order }
+    IndexKey { source ty descending nulls_first class } + { collation names_collation order terms }
     Constraint { oid name kind deferrable initially_deferred validated comment }
     ForeignKey { columns parent parent_columns parent_index match_full on_update on_delete }
     View { header columns query sources } + { options triggers }
@@ -353,6 +359,8 @@ records! {
 }
 
 variants! {
+    Method { 0 BTree, 1 Hash, 2 Gin, 3 Gist, 4 SpGist, 5 Brin }
+    Terms { 0 None, 1 Whole, 2 Elements, 3 JsonPaths, 4 JsonPathsAndKeys, 5 Lexemes, 6 Trigrams, 7 Path }
     IndexPhase { 0 Ready, 1 DeleteOnly, 2 WriteOnly }
     Object {
         1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it), 6 Regions(it), 7 Composite(it),
@@ -373,6 +381,6 @@ variants! {
     Survival { 1 Zone, 2 Region }
     ColumnDefault { 0 Null, 1 Expression(it), 2 Identity { sequence always }, 3 Generated(it) }
     KeySource { 1 Column(it), 2 Expression(it) }
-    ConstraintKind { 1 Check(it), 2 PrimaryKey { index }, 3 Unique { index }, 4 ForeignKey(it) }
+    ConstraintKind { 1 Check(it), 2 PrimaryKey { index }, 3 Unique { index }, 4 ForeignKey(it), 5 Exclusion { index } }
     Action { 0 Check, 1 Restrict, 2 Cascade, 3 SetNull, 4 SetDefault }
 }

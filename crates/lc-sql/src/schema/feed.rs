@@ -28,7 +28,7 @@ pub struct FeedTable {
 }
 
 impl FeedTable {
-    /// The permanent tables among all stored descriptors of a database.
+    /// The permanent tables, without materialized views, among all stored descriptors of a database.
     pub fn all<'a>(descriptors: impl Iterator<Item = &'a Bytes>) -> Result<Vec<FeedTable>> {
         let mut schema = Schema::default();
         for encoded in descriptors.filter(|encoded| !encoded.is_empty()) {
@@ -37,7 +37,7 @@ impl FeedTable {
         }
         let schema = Arc::new(schema);
         let permanent = schema.tables().filter(|it| schema.namespace(it.namespace).is_none_or(|it| !it.temporary));
-        let tables = permanent.map(|table| FeedTable {
+        let tables = permanent.filter(|table| table.materialized.is_none()).map(|table| FeedTable {
             oid: table.oid,
             storage: table.storage,
             // Only `public` exists without being stored.

@@ -162,7 +162,9 @@ impl Table {
 
     /// Whether equal keys of an index are always in the same partition.
     pub fn is_key_local(&self, index: &Index) -> bool {
-        self.region_column().is_none_or(|region| index.keys.iter().any(|key| key.column() == Some(region)))
+        let mut equal =
+            index.keys.iter().enumerate().filter(|(at, _)| index.exclusion.get(*at).is_none_or(|it| it == "="));
+        self.region_column().is_none_or(|region| equal.any(|(_, key)| key.column() == Some(region)))
     }
 
     /// The key columns of an index that default to `gen_random_uuid()`.

@@ -106,7 +106,7 @@ impl Schema {
 
     /// The namespace and the name of such a type, or of its elements.
     pub fn name_of_type(&self, ty: Type) -> Option<(Oid, &str)> {
-        self.definition_of(ty).map(|it| (it.namespace, &*it.name))
+        self.definition_of(ty).map(|it| (it.namespace, if ty.extension().is_some() { ty.name() } else { &*it.name }))
     }
 
     pub fn domain(&self, ty: Type) -> Option<&Arc<Domain>> {

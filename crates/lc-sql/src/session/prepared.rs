@@ -56,7 +56,7 @@ impl Parsed {
             S::Merge(_) | S::Call(_) | S::Do(_) | S::Notify { .. } | S::ImportSnapshot(_) => false,
             S::Query(_) | S::Insert(_) | S::Update(_) | S::Delete(_) | S::Explain { .. } | S::Execute { .. } => false,
             S::Ddl(_) | S::Copy(_) | S::SetConstraints { .. } | S::Lock { .. } | S::Vacuum { .. } => false,
-            S::Prepare { .. } | S::DeclareCursor(_) | S::AlterDatabaseRegions { .. } => false,
+            S::Prepare { .. } | S::DeclareCursor(_) | S::AlterDatabaseRegions { .. } | S::ViewQuery(_) => false,
         })
     }
 

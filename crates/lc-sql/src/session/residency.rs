@@ -221,7 +221,7 @@ fn new_name(ddl: &Ddl) -> Option<&String> {
 
 /// Definitions are stored in every region.
 fn has_values(statement: &Statement) -> bool {
-    !matches!(statement, Statement::Ddl(ddl) if !matches!(**ddl, Ddl::CreateTableAs(_)))
+    !matches!(statement, Statement::Ddl(ddl) if !matches!(**ddl, Ddl::CreateTableAs(_) | Ddl::Refresh { .. }))
 }
 
 impl Session {

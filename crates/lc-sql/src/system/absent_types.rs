@@ -16,9 +16,8 @@ pub(crate) struct AbsentType {
     length: i16,
     kind: &'static str,
     category: &'static str,
-    /// The base type of a domain, or the subtype of a range.
+    /// The base type of a domain.
     base: Oid,
-    multirange: Oid,
     element: Oid,
     align: &'static str,
     storage: &'static str,
@@ -27,10 +26,10 @@ pub(crate) struct AbsentType {
 
 static ALL: LazyLock<Vec<AbsentType>> = LazyLock::new(|| {
     let parse = |line: &'static str| {
-        let [oid, name, array, length, kind, category, base, multirange, element, align, storage, collation] =
+        let [oid, name, array, length, kind, category, base, element, align, storage, collation] =
             Vec::from_iter(line.split(' ')).try_into().ok()?;
-        let [oid, array, base, multirange, element, collation] =
-            [oid, array, base, multirange, element, collation].map(|it| it.parse().unwrap_or(0));
+        let [oid, array, base, element, collation] =
+            [oid, array, base, element, collation].map(|it| it.parse().unwrap_or(0));
         Some(AbsentType {
             oid,
             name,
@@ -39,7 +38,6 @@ static ALL: LazyLock<Vec<AbsentType>> = LazyLock::new(|| {
             kind,
             category,
             base,
-            multirange,
             element,
             align,
             storage,
@@ -53,14 +51,9 @@ pub(crate) fn absent_type(name: &str) -> Option<&'static AbsentType> {
     ALL.iter().find(|it| it.name == name)
 }
 
-pub(super) fn name_of(oid: Oid, typmod: Option<i32>) -> Option<String> {
+pub(super) fn name_of(oid: Oid) -> Option<String> {
     let found = ALL.iter().find(|it| oid != 0 && [it.oid, it.array].contains(&oid))?;
-    let name = match found.name {
-        "varbit" => "bit varying",
-        // Without quotes, it would mean `bit(1)`.
-        "bit" if typmod == Some(-1) => "\"bit\"",
-        name => name,
-    };
+    let name = found.name;
     let schema = if found.kind == "d" { "information_schema." } else { "" };
     Some(format!("{schema}{name}{}", if found.array == oid { "[]" } else { "" }))
 }
@@ -89,13 +82,6 @@ pub(super) fn describe(rows: &mut Rows) -> Result<()> {
                 typalign: if it.align == "d" { "d" } else { "i" }, typstorage: "x", typtypmod: -1, typcollation: it.collation,
             }
         }
-    }
-    Ok(())
-}
-
-pub(super) fn ranges(rows: &mut Rows) -> Result<()> {
-    for it in ALL.iter().filter(|it| it.kind == "r") {
-        row! { rows; rngtypid: it.oid, rngsubtype: it.base, rngmultitypid: it.multirange }
     }
     Ok(())
 }

@@ -3,16 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
-use lc_sql_types::{Body, Interval, Result, Type, TypeKind, Volatility, Zone};
+use lc_sql_types::{Body, Interval, Result, SearchConfig, Type, TypeKind, Volatility, Zone};
 
 use super::scan::{Rows, vector};
 use super::{PG_CATALOG, SYSTEM_OWNER};
 use crate::routine::Routine;
-use crate::schema::{Index, IndexKey, Oid, Schema};
+use crate::schema::{Index, IndexKey, Method, Oid, Schema, operator_class};
 
 pub(super) const HEAP: Oid = 2;
-const BTREE: Oid = 403;
-const HASH: Oid = 405;
 pub(super) const TABLESPACE: Oid = 1663;
 pub(super) const INTERNAL_LANGUAGE: Oid = 12;
 pub(super) const SQL_LANGUAGE: Oid = 14;
@@ -34,9 +32,24 @@ pub(super) struct Procedure {
 /// Begins with the conversions of each type. SQL cannot call those, but drivers choose a codec by their names.
 pub(super) static PROCEDURES: LazyLock<Vec<Procedure>> = LazyLock::new(|| {
     let conversions = Type::BUILT_IN.iter().flat_map(|&ty| {
-        let joined = matches!(ty.category(), 'A' | 'B' | 'N' | 'S' | 'X') && ty != Type::NUMERIC
-            || matches!(ty, Type::BYTEA | Type::CHAR | Type::XID | Type::XID8 | Type::TID | Type::ACLITEM);
-        let name = if matches!(ty, Type::ANYARRAY | Type::ANYENUM) { &ty.name()["any".len()..] } else { ty.name() };
+        let joined = matches!(ty.category(), 'A' | 'B' | 'N' | 'S' | 'X') && !matches!(ty, Type::NUMERIC | Type::MONEY)
+            || matches!(
+                ty,
+                Type::BYTEA
+                    | Type::CHAR
+                    | Type::XID
+                    | Type::XID8
+                    | Type::TID
+                    | Type::ACLITEM
+                    | Type::TSVECTOR
+                    | Type::TSQUERY
+            );
+        let name = match ty {
+            Type::ANYARRAY | Type::ANYENUM => &ty.name()["any".len()..],
+            Type::MONEY => "cash",
+            _ if ty.subtype().is_some() => "range",
+            _ => ty.name(),
+        };
         [("in", ty), ("out", Type::TEXT), ("recv", ty), ("send", Type::BYTEA)].map(|(suffix, result)| {
             let name = [name, suffix].join(if joined { "" } else { "_" });
             let args: &[Type] = match (suffix, ty) {
@@ -182,6 +195,9 @@ const CLASSES: &[(&str, Type, bool, [Oid; 2])] = &[
 ];
 
 pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
+    if let Some(class) = index.class_of(key) {
+        return class.oid;
+    }
     let ty = match key.ty {
         Type::VARCHAR => Type::TEXT,
         Type::CIDR => Type::INET,
@@ -192,32 +208,51 @@ pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
     let class = CLASSES.iter().find(|&&(name, input, is_default, _)| {
         key.class.as_ref().map_or(is_default && input == ty, |class| class == name)
     });
-    class.map_or(0, |(.., oids)| oids[usize::from(index.hash)])
+    class.map_or(0, |(.., oids)| oids[usize::from(index.method == Method::Hash)])
 }
 
 pub(super) fn is_operator_class(oid: Oid) -> bool {
-    CLASSES.iter().any(|(.., oids)| oids.contains(&oid))
+    CLASSES.iter().any(|(.., oids)| oids.contains(&oid)) || operator_class::CLASSES.iter().any(|class| class.oid == oid)
 }
 
 pub(super) fn operator_classes(rows: &mut Rows) -> Result<()> {
     for &(name, ty, is_default, oids) in CLASSES {
-        for (oid, method) in oids.into_iter().zip([BTREE, HASH]) {
+        for (oid, method) in oids.into_iter().zip([Method::BTree.oid(), Method::Hash.oid()]) {
             row! { rows;
                 oid: oid, opcmethod: method, opcname: name, opcnamespace: PG_CATALOG,
                 opcowner: rows.role(SYSTEM_OWNER), opcintype: ty.oid(), opcdefault: is_default,
             }
         }
     }
+    for class in operator_class::CLASSES.iter() {
+        let namespace =
+            class.extension.map_or(Some(PG_CATALOG), |name| rows.cx.schema.extension(name).map(|it| it.namespace));
+        let Some(namespace) = namespace else { continue };
+        row! { rows;
+            oid: class.oid, opcmethod: class.method.oid(), opcname: &*class.name, opcnamespace: namespace,
+            opcowner: rows.role(SYSTEM_OWNER), opcintype: class.input.oid(), opcdefault: class.is_default,
+        }
+    }
     Ok(())
 }
 
-pub(super) fn access_method(index: &Index) -> Oid {
-    if index.hash { HASH } else { BTREE }
+pub(super) fn access_methods(rows: &mut Rows) -> Result<()> {
+    for (oid, name, kind) in [(HEAP, "heap", "t")].into_iter().chain(Method::ALL.map(|it| (it.oid(), it.name(), "i"))) {
+        row! { rows; oid: oid, amname: name, amtype: kind }
+    }
+    Ok(())
 }
 
-pub(super) fn access_methods(rows: &mut Rows) -> Result<()> {
-    for (oid, name, kind) in [(HEAP, "heap", "t"), (BTREE, "btree", "i"), (HASH, "hash", "i")] {
-        row! { rows; oid: oid, amname: name, amtype: kind }
+pub(super) fn search_configurations(rows: &mut Rows) -> Result<()> {
+    for config in SearchConfig::ALL {
+        row! { rows; oid: config.oid, cfgname: config.name, cfgnamespace: PG_CATALOG, cfgowner: rows.role(SYSTEM_OWNER) }
+    }
+    Ok(())
+}
+
+pub(super) fn search_dictionaries(rows: &mut Rows) -> Result<()> {
+    for (oid, name) in SearchConfig::ALL.iter().map(|config| config.dictionary()) {
+        row! { rows; oid: oid, dictname: name, dictnamespace: PG_CATALOG, dictowner: rows.role(SYSTEM_OWNER) }
     }
     Ok(())
 }

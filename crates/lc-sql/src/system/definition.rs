@@ -10,8 +10,8 @@ use super::deparse::{self, direction, identifiers, when};
 use super::{names, relations};
 use crate::context::Context;
 use crate::schema::{
-    Action, Column, ColumnId, Constraint, ConstraintKind, Expression, ForeignKey, Index, KeySource, Object, Oid,
-    Relation, Table,
+    Action, Column, ColumnId, Constraint, ConstraintKind, Expression, ForeignKey, Index, IndexKey, KeySource, Object,
+    Oid, Relation, Table,
 };
 
 /// A `pg_node_tree`, which clients only pass to `pg_get_expr`. Here it is the SQL of a row of expressions.
@@ -90,6 +90,13 @@ pub(super) fn constraint(cx: &Context, table: &Table, constraint: &Constraint, p
         ConstraintKind::Unique { .. } => {
             format!("UNIQUE {}({columns})", when(index.is_some_and(|it| it.nulls_not_distinct), "NULLS NOT DISTINCT "))
         }
+        ConstraintKind::Exclusion { .. } => {
+            let index = index.ok_or_else(|| Error::internal("a constraint has no index"))?;
+            let keys = full_keys(cx, table, index, pretty)?.into_iter().zip(index.keys.iter().zip(&index.exclusion));
+            let keys = keys
+                .map(|(text, (key, symbol))| format!("{text} WITH {}", names::operator_name(cx, symbol, &[key.ty; 2])));
+            format!("EXCLUDE USING {} ({})", index.method.name(), Vec::from_iter(keys).join(", "))
+        }
         ConstraintKind::ForeignKey(key) => {
             let parent = parent(cx, key)?;
             let (name, referenced) =
@@ -103,6 +110,10 @@ pub(super) fn constraint(cx: &Context, table: &Table, constraint: &Constraint, p
         }
     };
     text.extend(index.map(|index| include(table, index)));
+    if let Some(index) = index.filter(|index| !index.exclusion.is_empty()) {
+        text += &storage_options(index);
+        text.extend(predicate(cx, table, index, pretty)?.map(|it| format!(" WHERE ({it})")));
+    }
     text += when(constraint.deferrable, " DEFERRABLE");
     text += when(constraint.initially_deferred, " INITIALLY DEFERRED");
     Ok(text + when(!constraint.validated, " NOT VALID"))
@@ -111,16 +122,11 @@ pub(super) fn constraint(cx: &Context, table: &Table, constraint: &Constraint, p
 /// The whole statement if `column` is 0, otherwise only that column of the index.
 pub(super) fn index(cx: &Context, oid: Oid, column: i64, pretty: bool) -> Result<Option<String>> {
     let Some(Relation::Index(table, index)) = cx.schema.relation(oid) else { return Ok(None) };
-    let mut keys =
-        index.keys.iter().map(|key| index_key(cx, table, &key.source, pretty)).collect::<Result<Vec<_>>>()?;
     if column != 0 {
+        let keys =
+            index.keys.iter().map(|key| index_key(cx, table, &key.source, pretty)).collect::<Result<Vec<_>>>()?;
         let mut all = keys.into_iter().chain(index.include.iter().map(|&id| column_names(table, &[id])));
         return Ok(Some(usize::try_from(column - 1).ok().and_then(|position| all.nth(position)).unwrap_or_default()));
-    }
-    for (text, key) in keys.iter_mut().zip(&index.keys) {
-        *text += when(key.names_collation, &format!(" COLLATE {}", quote_ident(key.collation.name())));
-        text.extend(key.class.iter().map(|class| format!(" {class}")));
-        *text += direction(key.descending, key.nulls_first);
     }
     let mut text = format!(
         "CREATE {}INDEX {} ON {} USING {} ({}){}{}",
@@ -131,24 +137,43 @@ pub(super) fn index(cx: &Context, oid: Oid, column: i64, pretty: bool) -> Result
         } else {
             names::qualified(cx, table.namespace, &table.name)
         },
-        if index.hash { "hash" } else { "btree" },
-        keys.join(", "),
+        index.method.name(),
+        full_keys(cx, table, index, pretty)?.join(", "),
         include(table, index),
         when(index.nulls_not_distinct, " NULLS NOT DISTINCT"),
     );
-    if !index.options.is_empty() {
-        let options = index.options.iter().map(|option| match option.split_once('=') {
-            Some((name, value)) if quote_ident(value) != value => {
-                format!("{name}={}", Literal::String(value.to_owned()))
-            }
-            _ => option.clone(),
-        });
-        text += &format!(" WITH ({})", Vec::from_iter(options).join(", "));
-    }
-    if let Some(predicate) = &index.predicate {
-        text += &format!(" WHERE {}", deparse::expression(cx, &parse_expr(&predicate.sql)?, &table.columns, pretty)?);
-    }
+    text += &storage_options(index);
+    text.extend(predicate(cx, table, index, pretty)?.map(|it| format!(" WHERE {it}")));
     Ok(Some(text))
+}
+
+/// Each key with its collation, operator class and direction.
+fn full_keys(cx: &Context, table: &Table, index: &Index, pretty: bool) -> Result<Vec<String>> {
+    let full = |key: &IndexKey| {
+        let mut text = index_key(cx, table, &key.source, pretty)?;
+        text += when(key.names_collation, &format!(" COLLATE {}", quote_ident(key.collation.name())));
+        let prefix =
+            names::extension_prefix(cx, index.class_of(key).and_then(|class| class.extension)).unwrap_or_default();
+        text.extend(key.class.iter().map(|class| format!(" {prefix}{class}")));
+        Ok(text + direction(key.descending, key.nulls_first))
+    };
+    index.keys.iter().map(full).collect()
+}
+
+fn storage_options(index: &Index) -> String {
+    let options = index.options.iter().map(|option| match option.split_once('=') {
+        Some((name, value)) if quote_ident(value) != value => format!("{name}={}", Literal::String(value.to_owned())),
+        _ => option.clone(),
+    });
+    when(!index.options.is_empty(), &format!(" WITH ({})", Vec::from_iter(options).join(", "))).to_owned()
+}
+
+fn predicate(cx: &Context, table: &Table, index: &Index, pretty: bool) -> Result<Option<String>> {
+    index
+        .predicate
+        .as_ref()
+        .map(|it| deparse::expression(cx, &parse_expr(&it.sql)?, &table.columns, pretty))
+        .transpose()
 }
 
 fn index_key(cx: &Context, table: &Table, source: &KeySource, pretty: bool) -> Result<String> {

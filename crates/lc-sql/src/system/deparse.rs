@@ -91,7 +91,11 @@ pub(super) fn expression(cx: &Context, expr: &Expr, columns: &[Column], pretty: 
 
 /// None if the oid is not that of a user's view.
 pub(super) fn view(cx: &Context, oid: Oid, pretty: bool) -> Result<Option<String>> {
-    let Some(Relation::View(view)) = cx.schema.relation(oid) else { return Ok(None) };
+    let view = &match cx.schema.relation(oid) {
+        Some(Relation::View(view)) => Some(view.clone()),
+        _ => cx.schema.table(oid).and_then(|table| table.as_view()),
+    };
+    let Some(view) = view else { return Ok(None) };
     let names = Vec::from_iter(view.columns.iter().map(|column| column.name.clone()));
     let types = Vec::from_iter(view.columns.iter().map(|column| column.ty));
     let output = query::Output { names: &names, is_named: true, types: Some(&types) };

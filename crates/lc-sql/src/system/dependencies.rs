@@ -10,6 +10,7 @@ use super::scan::Rows;
 use crate::schema::{ColumnId, ConstraintKind, Expression, Object, Oid, Relation, Table, View};
 
 const PG_ATTRDEF: Oid = 2604;
+const PG_OPCLASS: Oid = 2616;
 const PG_REWRITE: Oid = 2618;
 
 /// The values of `deptype`.
@@ -42,11 +43,11 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
                 of_expression(rows, (PG_CONSTRAINT, check.oid, 0), condition)?;
             }
         }
-        Object::Table(table) => of_table(rows, table)?,
-        Object::View(view) => {
-            of_view(rows, (PG_REWRITE, oid, 0), view)?;
-            add(rows, (PG_REWRITE, oid, 0), own, INTERNAL)?
+        Object::Table(table) => {
+            of_table(rows, table)?;
+            table.materialized.iter().try_for_each(|it| of_rule(rows, own, &it.view))?
         }
+        Object::View(view) => of_rule(rows, own, view)?,
         Object::Sequence(sequence) => {
             if let Some((table, id)) = sequence.owned_by {
                 let kind = if is_identity(&rows.cx.schema, sequence) { INTERNAL } else { AUTOMATIC };
@@ -71,7 +72,12 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
 fn of_extension(rows: &mut Rows, own: Address, name: &str) -> Result<()> {
     let functions = super::built_in::available(&rows.cx.schema).filter(|it| it.0.extension == Some(name));
     let types = Type::BUILT_IN.iter().filter(|ty| ty.extension() == Some(name)).flat_map(|ty| [*ty, ty.array()]);
-    let mut members = functions.map(|it| (PG_PROC, it.1, 0)).chain(types.map(|ty| (PG_TYPE, ty.oid(), 0)));
+    let classes = crate::schema::operator_class::CLASSES
+        .iter()
+        .filter(|it| it.extension == Some(name))
+        .map(|it| (PG_OPCLASS, it.oid, 0));
+    let mut members =
+        functions.map(|it| (PG_PROC, it.1, 0)).chain(classes).chain(types.map(|ty| (PG_TYPE, ty.oid(), 0)));
     members.try_for_each(|member| add(rows, member, (PG_EXTENSION, own.1, 0), OF_EXTENSION))
 }
 
@@ -115,10 +121,15 @@ fn of_table(rows: &mut Rows, table: &Table) -> Result<()> {
                 key.parent_columns.iter().try_for_each(|&id| add(rows, own, (PG_CLASS, key.parent, id), NORMAL))?;
                 add(rows, own, (PG_CLASS, key.parent_index, 0), NORMAL)?;
             }
-            ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => {}
+            ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } | ConstraintKind::Exclusion { .. } => {}
         }
     }
     Ok(())
+}
+
+fn of_rule(rows: &mut Rows, relation: Address, view: &View) -> Result<()> {
+    of_view(rows, (PG_REWRITE, relation.1, 0), view)?;
+    add(rows, (PG_REWRITE, relation.1, 0), relation, INTERNAL)
 }
 
 fn of_view(rows: &mut Rows, rule: Address, view: &View) -> Result<()> {

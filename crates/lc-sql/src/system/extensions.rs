@@ -11,10 +11,16 @@ pub(crate) const PLPGSQL: &str = "plpgsql";
 const PLPGSQL_OID: Oid = 13567;
 
 /// The name, version and description of each extension that can be created.
-pub(crate) const EXTENSIONS: [(&str, &str, &str); 5] = [
+pub(crate) const EXTENSIONS: [(&str, &str, &str); 11] = [
     (PLPGSQL, "1.0", "PL/pgSQL procedural language"),
+    ("btree_gin", "1.3", "support for indexing common datatypes in GIN"),
+    ("btree_gist", "1.7", "support for indexing common datatypes in GiST"),
     ("citext", "1.6", "data type for case-insensitive character strings"),
+    ("hstore", "1.8", "data type for storing sets of (key, value) pairs"),
+    ("ltree", "1.2", "data type for hierarchical tree-like structures"),
     ("pg_stat_statements", "1.10", "track planning and execution statistics of all SQL statements executed"),
+    ("pg_trgm", "1.6", "text similarity measurement and index searching based on trigrams"),
+    ("unaccent", "1.1", "text search dictionary that removes accents"),
     ("pgcrypto", "1.3", "cryptographic functions"),
     ("uuid-ossp", "1.1", "generate universally unique identifiers (UUIDs)"),
 ];

@@ -185,7 +185,7 @@ fn format_type(cx: &mut Context, args: &[Value]) -> Result<Value> {
     Ok(match cx.schema.type_with_oid(oid as Oid) {
         Some(ty) => names::type_name(cx, ty, typmod).into(),
         None if oid == 0 => Value::text("-"),
-        None => super::absent_types::name_of(oid as Oid, typmod).unwrap_or_else(|| "???".to_owned()).into(),
+        None => super::absent_types::name_of(oid as Oid).unwrap_or_else(|| "???".to_owned()).into(),
     })
 }
 
@@ -220,7 +220,7 @@ fn index_column_property(cx: &mut Context, args: &[Value]) -> Result<Value> {
         "distance_orderable" => false,
         _ => return Ok(Value::Null),
     };
-    Ok((holds && !index.hash).into())
+    Ok((holds && index.method == crate::schema::Method::BTree).into())
 }
 
 fn rule_definition(cx: &mut Context, args: &[Value]) -> Result<Value> {

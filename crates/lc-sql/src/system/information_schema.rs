@@ -6,7 +6,7 @@ use lc_sql_types::{Collation, Result, Type};
 
 use super::scan::Rows;
 use super::{built_in, definition, deparse, names, relations, types};
-use crate::schema::{Column, ColumnDefault, ConstraintKind, Object, Relation, Sequence, Table};
+use crate::schema::{Column, ColumnDefault, Constraint, ConstraintKind, Object, Relation, Sequence, Table};
 
 pub(super) fn yes_or_no(condition: bool) -> &'static str {
     if condition { "YES" } else { "NO" }
@@ -229,6 +229,7 @@ pub(super) fn constraints(rows: &mut Rows, table: &Table) -> Result<()> {
             Some(ConstraintKind::PrimaryKey { .. }) => ("PRIMARY KEY", None),
             Some(ConstraintKind::Unique { index }) => ("UNIQUE", table.index(*index)),
             Some(ConstraintKind::ForeignKey(_)) => ("FOREIGN KEY", None),
+            Some(ConstraintKind::Exclusion { .. }) => continue,
             Some(ConstraintKind::Check(_)) | None => ("CHECK", None),
         };
         row! { rows;
@@ -261,7 +262,8 @@ pub(super) fn checks(rows: &mut Rows, table: &Table) -> Result<()> {
 
 pub(super) fn key_columns(rows: &mut Rows, table: &Table) -> Result<()> {
     let (schema, database, namespace) = (&rows.cx.schema, rows.database(), rows.namespace(table.namespace));
-    for constraint in table.constraints.iter().filter(|it| !matches!(it.kind, ConstraintKind::Check(_))) {
+    let is_key = |it: &&Constraint| !matches!(it.kind, ConstraintKind::Check(_) | ConstraintKind::Exclusion { .. });
+    for constraint in table.constraints.iter().filter(is_key) {
         let in_parent = |position: usize| {
             let ConstraintKind::ForeignKey(key) = &constraint.kind else { return None };
             let index = schema.table(key.parent)?.index(key.parent_index)?;
@@ -283,6 +285,7 @@ pub(super) fn constraint_columns(rows: &mut Rows, table: &Table) -> Result<()> {
     for constraint in &table.constraints {
         let (used, ids) = match &constraint.kind {
             ConstraintKind::ForeignKey(key) => (&**definition::parent(rows.cx, key)?, key.parent_columns.clone()),
+            ConstraintKind::Exclusion { .. } => continue,
             _ => (table, relations::constraint_columns(table, constraint)),
         };
         for id in ids {

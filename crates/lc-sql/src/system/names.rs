@@ -90,6 +90,19 @@ fn function_signature(cx: &Context, oid: Oid) -> Option<String> {
     Some(format!("{}({})", function_name(cx, oid)?.0, types.join(",")))
 }
 
+/// The namespace of an extension and a dot, unless the search path has it.
+pub(super) fn extension_prefix(cx: &Context, extension: Option<&str>) -> Option<String> {
+    let namespace = Some(cx.schema.extension(extension?)?.namespace).filter(|it| rank_in_path(cx, *it).is_none())?;
+    Some(format!("{}.", quote_ident(namespace_name(&cx.schema, namespace)?)))
+}
+
+/// As PostgreSQL needs it written.
+pub(super) fn operator_name(cx: &Context, symbol: &str, operands: &[Type]) -> String {
+    let extension =
+        lc_sql_types::resolve_operator(symbol, operands, cx).ok().and_then(|it| it.function.extension_of_operator());
+    extension_prefix(cx, extension).map_or_else(|| symbol.to_owned(), |prefix| format!("OPERATOR({prefix}{symbol})"))
+}
+
 pub(super) fn qualified(cx: &Context, namespace: Oid, name: &str) -> String {
     format!("{}.{}", quote_ident(namespace_name(&cx.schema, namespace).unwrap_or_default()), quote_ident(name))
 }
@@ -109,7 +122,7 @@ pub(super) fn type_name(cx: &Context, ty: Type, typmod: Option<i32>) -> String {
         (Some((_, name)), _) if is_type_visible(cx, ty) => quote_ident(name).into(),
         (Some((namespace, name)), _) => qualified(cx, namespace, name),
         (None, Some(typmod @ 0..)) => ty.base().format(typmod),
-        (None, Some(_)) if ty.base() == Type::BPCHAR => ty.name().to_owned(),
+        (None, Some(typmod)) if matches!(ty.base(), Type::BPCHAR | Type::BIT) => ty.base().format(typmod),
         (None, _) => ty.base().to_string(),
     };
     if ty.is_array() { base + "[]" } else { base }
@@ -185,11 +198,9 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
     let quoted = |name: &str| quote_ident(name).into_owned();
     Ok(match ty {
         Type::REGCLASS => relation(&cx.schema, oid).map(|relation| relation_name(cx, relation)),
-        Type::REGTYPE => cx
-            .schema
-            .type_with_oid(oid)
-            .map(|ty| type_name(cx, ty, None))
-            .or_else(|| super::absent_types::name_of(oid, None)),
+        Type::REGTYPE => {
+            cx.schema.type_with_oid(oid).map(|ty| type_name(cx, ty, None)).or_else(|| super::absent_types::name_of(oid))
+        }
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
         Type::REGCOLLATION => {

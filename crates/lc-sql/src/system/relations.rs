@@ -29,6 +29,7 @@ const COLUMN_ID_BITS: u32 = 11;
 /// `relkind`.
 pub(super) fn kind(relation: Relation) -> &'static str {
     match relation {
+        Relation::Table(table) if table.materialized.is_some() => "m",
         Relation::Table(_) => "r",
         Relation::View(view) if view.oid < FIRST_USER_OID && table_named(&view.name).is_some_and(|it| !it.is_view) => {
             "r"
@@ -84,7 +85,7 @@ fn index_columns(table: &Table, index: &Index) -> Result<Vec<Column>> {
             }
             _ => (table.column(id).name.clone(), table.column(id).ty, table.column(id).typmod),
         };
-        let (ty, typmod) = if index.hash { (Type::INT4, -1) } else { (ty, typmod) };
+        let (ty, typmod) = if index.method == crate::schema::Method::Hash { (Type::INT4, -1) } else { (ty, typmod) };
         let mut names = [stem.clone()].into_iter().chain((1..).map(|number| format!("{stem}{number}")));
         let name = names.find(|name| columns.iter().all(|column| column.name != *name)).unwrap_or_default();
         let collation = index.keys.get(position).map(|key| key.collation).unwrap_or_default();
@@ -102,8 +103,10 @@ pub(super) fn constraint_columns(table: &Table, constraint: &Constraint) -> Vec<
     match &constraint.kind {
         ConstraintKind::Check(check) => check.columns.clone(),
         ConstraintKind::ForeignKey(key) => key.columns.clone(),
-        ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => {
-            table.index(*index).iter().flat_map(|index| &index.keys).filter_map(IndexKey::column).collect()
+        ConstraintKind::PrimaryKey { index }
+        | ConstraintKind::Unique { index }
+        | ConstraintKind::Exclusion { index } => {
+            table.index(*index).iter().flat_map(|index| &index.keys).map(|key| key.column().unwrap_or(0)).collect()
         }
     }
 }
@@ -125,9 +128,7 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
     let (schema, kind) = (&rows.cx.schema, kind(relation));
     let (table, method, width, options): (_, _, _, &[String]) = match relation {
         Relation::Table(table) => (Some(table), built_in::HEAP, table.last_column.into(), &table.options),
-        Relation::Index(_, index) => {
-            (None, built_in::access_method(index), index_column_ids(index).count(), &index.options)
-        }
+        Relation::Index(_, index) => (None, index.method.oid(), index_column_ids(index).count(), &index.options),
         Relation::View(view) => (None, 0, view.columns.len(), &view.options),
         Relation::Composite(it) => (None, 0, it.columns.len(), &[]),
         Relation::Sequence(_) => (None, 0, SEQUENCE_COLUMNS.len(), &[]),
@@ -143,11 +144,12 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         reltuples: count.map_or(-1.0, |count| f64::from(count as f32)),
         relhasindex: table.is_some_and(|table| !table.indexes.is_empty()),
         relpersistence: if is_temporary(schema, relation.namespace()) { "t" } else { "p" },
-        relkind: kind, relnatts: width as i16, relchecks: checks.count() as i16, relhasrules: kind == "v",
+        relkind: kind, relnatts: width as i16, relchecks: checks.count() as i16, relhasrules: matches!(kind, "v" | "m"),
         relhastriggers: table.is_some_and(|table| has_triggers(schema, table))
             || matches!(relation, Relation::View(view) if !view.triggers.is_empty()),
         relrowsecurity: table.is_some_and(|table| table.security.is_enabled),
-        relforcerowsecurity: table.is_some_and(|table| table.security.is_forced), relispopulated: true,
+        relforcerowsecurity: table.is_some_and(|table| table.security.is_forced),
+        relispopulated: table.and_then(|table| table.materialized.as_ref()).is_none_or(|it| it.is_populated),
         relreplident: table.map_or("n", |_| "d"), relacl: privileges::acl(rows.cx, relation.oid()),
         reloptions: (!options.is_empty()).then(|| array(options.iter().map(String::as_str))),
     }
@@ -215,8 +217,8 @@ pub(super) fn index(rows: &mut Rows, table: &Table) -> Result<()> {
         row! { rows;
             indexrelid: index.oid, indrelid: table.oid, indnatts: index_column_ids(index).count() as i16,
             indnkeyatts: index.keys.len() as i16, indisunique: index.unique,
-            indnullsnotdistinct: index.nulls_not_distinct,
-            indisprimary: table.primary_key().is_some_and(|key| key.oid == index.oid), indimmediate: !index.deferrable,
+            indnullsnotdistinct: index.nulls_not_distinct, indisprimary: table.primary_key().is_some_and(|key| key.oid == index.oid),
+            indisexclusion: !index.exclusion.is_empty(), indimmediate: !index.deferrable,
             // pg_dump would leave out an index that is not valid, although its definition still holds.
             indisvalid: index.is_ready(), indcheckxmin: !index.has_current_entries(),
             indisready: index.phase > crate::schema::IndexPhase::DeleteOnly, indislive: true, indkey: vector(index_column_ids(index).map(i32::from)),
@@ -241,6 +243,7 @@ pub(super) fn constraints(rows: &mut Rows, object: &Object) -> Result<()> {
             ConstraintKind::Check(check) => ("c", 0, None, Some(check)),
             ConstraintKind::PrimaryKey { index } => ("p", *index, None, None),
             ConstraintKind::Unique { index } => ("u", *index, None, None),
+            ConstraintKind::Exclusion { index } => ("x", *index, None, None),
             ConstraintKind::ForeignKey(key) => ("f", key.parent_index, Some(key), None),
         };
         row! { rows;
@@ -269,7 +272,7 @@ pub(super) fn sequence(rows: &mut Rows, relation: Relation) -> Result<()> {
 
 /// In PostgreSQL, a view's query and dependencies belong to a rule. Here the rule has the view's oid.
 pub(super) fn rule(rows: &mut Rows, relation: Relation) -> Result<()> {
-    if kind(relation) == "v" {
+    if matches!(kind(relation), "v" | "m") {
         let oid = relation.oid();
         row! { rows; oid: oid, rulename: "_RETURN", ev_class: oid, ev_type: "1", ev_enabled: "O", is_instead: true }
     }
@@ -324,6 +327,16 @@ pub(super) fn view_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
     row! { rows;
         schemaname: rows.namespace(view.namespace), viewname: &*view.name, viewowner: rows.cx.session.owner_of(view),
         definition: deparse::view(rows.cx, view.oid, false)?,
+    }
+    Ok(())
+}
+
+pub(super) fn materialized_summary(rows: &mut Rows, table: &Table) -> Result<()> {
+    let Some(materialized) = &table.materialized else { return Ok(()) };
+    row! { rows;
+        schemaname: rows.namespace(table.namespace), matviewname: &*table.name,
+        matviewowner: rows.cx.session.owner_of(table), hasindexes: !table.indexes.is_empty(),
+        ispopulated: materialized.is_populated, definition: deparse::view(rows.cx, table.oid, false)?,
     }
     Ok(())
 }

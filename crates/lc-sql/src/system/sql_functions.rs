@@ -28,6 +28,7 @@ fn define(oid: Oid, signature: &Signature, body: &str) -> Function {
     let columns = signature.columns.iter().map(|(name, ty)| parameter(name, ParameterMode::Table, *ty));
     let (body, has_effects) = (body.trim().to_owned(), matches!(signature.result, Type::VOID | Type::TRIGGER));
     let header = Header::without_grants(oid, PG_CATALOG, signature.name, SYSTEM_OWNER);
+    let is_block = body.starts_with("BEGIN") || body.starts_with("DECLARE");
     Function {
         is_procedure: false,
         parameters: inputs.chain(columns).collect(),
@@ -35,6 +36,6 @@ fn define(oid: Oid, signature: &Signature, body: &str) -> Function {
         returns_set: !signature.columns.is_empty(),
         volatility: if has_effects { Volatility::Volatile } else { Volatility::Stable },
         is_strict: true,
-        ..Function::procedure(header, if body.starts_with("BEGIN") { Body::Plpgsql(body) } else { Body::Sql(body) })
+        ..Function::procedure(header, if is_block { Body::Plpgsql(body) } else { Body::Sql(body) })
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn collation(ty: Type, declared: Collation) -> Oid {
 pub(super) fn layout(ty: Type) -> (bool, &'static str, &'static str) {
     let alignment = match ty.base() {
         Type::INTERVAL | Type::TIMETZ | Type::RECORD | Type::ANYARRAY | Type::ANYCOMPATIBLEARRAY => "d",
-        base if base.length() == 8 || base.is_row() => "d",
+        base if base.subtype().unwrap_or(base).length() == 8 || base == Type::POINT || base.is_row() => "d",
         _ if ty.is_array() => "i",
         Type::BOOL | Type::CHAR | Type::NAME | Type::UUID | Type::UNKNOWN | Type::CSTRING => "c",
         Type::INT2 | Type::TID => "s",
@@ -37,7 +37,7 @@ pub(super) fn layout(ty: Type) -> (bool, &'static str, &'static str) {
     };
     let storage = match ty {
         Type::NUMERIC | Type::INET | Type::CIDR => "m",
-        Type::INT2VECTOR | Type::OIDVECTOR => "p",
+        Type::INT2VECTOR | Type::OIDVECTOR | Type::TSQUERY => "p",
         _ if ty.length() == -1 => "x",
         _ => "p",
     };
@@ -56,11 +56,16 @@ pub(super) fn describe(rows: &mut Rows, ty: Type) -> Result<()> {
         TypeKind::Domain => "d",
         TypeKind::Composite => "c",
         _ if ty.is_pseudo() && ty != Type::CSTRING.array() => "p",
+        _ if ty.subtype().is_some() => "r",
         TypeKind::BuiltIn | TypeKind::Array => "b",
     };
     let tree = domain.map_or(Ok(None), |it| definition::default_tree(rows.cx, it))?;
     let default = tree.as_ref().map(|tree| definition::print_tree(rows.cx, tree, 0, false)).transpose()?;
-    let element = if ty == Type::NAME { Some(Type::CHAR) } else { ty.element() };
+    let element = match ty {
+        Type::NAME => Some(Type::CHAR),
+        Type::POINT => Some(Type::FLOAT8),
+        _ => ty.element(),
+    };
     let category = if kind == "p" { ty.base().category() } else { stored.category() };
     let [input, output, receive, send] = built_in::conversion_oids(stored);
     row! { rows;
@@ -132,6 +137,14 @@ pub(super) fn collations(rows: &mut Rows) -> Result<()> {
             collprovider: provider.to_string(), collisdeterministic: true, collencoding: -1,
             collcollate: locale, collctype: locale, colliculocale: collation.language().filter(|_| provider == 'i'),
         }
+    }
+    Ok(())
+}
+
+pub(super) fn ranges(rows: &mut Rows) -> Result<()> {
+    for (range, subtype) in Type::BUILT_IN.iter().filter_map(|ty| Some((ty, ty.subtype()?))) {
+        let multirange = super::absent_type(&range.name().replace("range", "multirange")).map_or(0, |it| it.oid);
+        row! { rows; rngtypid: range.oid(), rngsubtype: subtype.oid(), rngmultitypid: multirange }
     }
     Ok(())
 }

@@ -24,8 +24,8 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_conversion_is_visible (OID) -> BOOL = null;
     pg_opfamily_is_visible (OID) -> BOOL = null;
     pg_statistics_obj_is_visible (OID) -> BOOL = null;
-    pg_ts_config_is_visible (OID) -> BOOL = null;
-    pg_ts_dict_is_visible (OID) -> BOOL = null;
+    pg_ts_config_is_visible (OID) -> BOOL = |_, _| Ok(true.into());
+    pg_ts_dict_is_visible (OID) -> BOOL = |_, _| Ok(true.into());
     pg_ts_parser_is_visible (OID) -> BOOL = null;
     pg_ts_template_is_visible (OID) -> BOOL = null;
     has_foreign_data_wrapper_privilege (TEXT, TEXT) | (OID, TEXT) | (NAME, TEXT, TEXT) | (NAME, OID, TEXT)

@@ -105,7 +105,7 @@ impl Backfill {
             if !(is_locked && add_entry(cx, table, at, (id, &row), &mut key)?) {
                 self.skipped.push(id);
             }
-            (self.rows_done, bytes) = (self.rows_done + 1, bytes + key.bytes.len());
+            (self.rows_done, bytes) = (self.rows_done + 1, bytes + key.all().map(<[u8]>::len).sum::<usize>());
             if self.rows_done.is_multiple_of(BATCH_ROWS) || bytes > BATCH_BYTES {
                 self.next = Some(id + 1);
                 break;
@@ -149,5 +149,5 @@ fn add_entry(
             return if row_id(&owner)? == id { Ok(true) } else { Err(duplicate(cx, table, index, rules, id)?) };
         }
     }
-    if key.bytes.is_empty() { Ok(true) } else { cx.txn.put(storage, &key.bytes, &id.to_be_bytes()).map(|()| true) }
+    key.all().try_for_each(|key| cx.txn.put(storage, key, &id.to_be_bytes())).map(|()| true)
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use lc_sql_txn::{Direction, Format, KeyRange, LockWait, Partition, Scan, Snapshot, StorageId, Transaction};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
+use super::exclusion::Exclusion;
 use super::foreign_key::Link;
 use super::key::{EntryKey, encode_prefix, row_id};
 use super::partitions::immovable;
@@ -193,9 +194,9 @@ fn fill_index(cx: &mut Context, table: &Table, partition: Partition, index: &Ind
         }
         progress.rows_done += 1;
         key.set(cx, index, &rules, id, row)?;
-        if !key.bytes.is_empty() {
-            memory.grow(key.bytes.len() + size_of::<RowId>() + size_of::<Entry>())?;
-            batch.push(&key, id);
+        for bytes in key.all() {
+            memory.grow(bytes.len() + size_of::<RowId>() + size_of::<Entry>())?;
+            batch.push(bytes, key.unique().is_some(), id);
         }
         if batch.keys.len() + size_of_val(&batch.entries[..]) >= batch_bytes {
             batch.write(cx)?;
@@ -203,7 +204,14 @@ fn fill_index(cx: &mut Context, table: &Table, partition: Partition, index: &Ind
         }
         Ok(())
     })?;
-    batch.write(cx)
+    batch.write(cx)?;
+    if index.exclusion.is_empty() {
+        return Ok(());
+    }
+    for_each_row(cx, table, partition, &index.columns().collect::<Vec<_>>(), |cx, id, row| {
+        key.set(cx, index, &rules, id, row)?;
+        Exclusion { table, index, rules: &rules }.check(cx, &key, (id, row))
+    })
 }
 
 struct Batch<'a> {
@@ -227,11 +235,11 @@ struct Entry {
 }
 
 impl Batch<'_> {
-    fn push(&mut self, key: &EntryKey, id: RowId) {
+    fn push(&mut self, key: &[u8], is_unique: bool, id: RowId) {
         let (mut prefix, start) = ([0; size_of::<u128>()], self.keys.len() as u32);
-        prefix.iter_mut().zip(&key.bytes).for_each(|(to, from)| *to = *from);
-        self.keys.extend(&key.bytes);
-        let (prefix, is_unique) = (u128::from_be_bytes(prefix), key.unique().is_some());
+        prefix.iter_mut().zip(key).for_each(|(to, from)| *to = *from);
+        self.keys.extend(key);
+        let prefix = u128::from_be_bytes(prefix);
         self.entries.push(Entry { prefix, start, end: self.keys.len(), is_unique });
         self.keys.extend(id.to_be_bytes());
     }
@@ -372,7 +380,8 @@ pub(crate) fn validate_not_null(cx: &mut Context, table: &Table, columns: &[Colu
 
 fn check_not_null(cx: &mut Context, table: &Table, partition: Partition, columns: &[ColumnId]) -> Result<()> {
     if let [id] = *columns
-        && let Some(index) = table.indexes.iter().find(|it| it.predicate.is_none() && it.keys[0].column() == Some(id))
+        && let Some(index) =
+            table.indexes.iter().find(|it| it.predicate.is_none() && it.is_ordered() && it.keys[0].column() == Some(id))
         && index.has_current_entries()
     {
         let mut null = Vec::new();
@@ -436,6 +445,6 @@ fn check_constraint(cx: &mut Context, table: &Table, partition: Partition, const
                 Ok(())
             })
         }
-        ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } => Ok(()),
+        ConstraintKind::PrimaryKey { .. } | ConstraintKind::Unique { .. } | ConstraintKind::Exclusion { .. } => Ok(()),
     }
 }

@@ -21,7 +21,7 @@ pub(super) struct Check {
 
 #[derive(Clone)]
 pub(super) enum CheckKind {
-    /// The row had a duplicate in the index of a deferrable constraint.
+    /// The row may conflict with another in the index of a deferrable constraint.
     Unique(RowId),
     /// The row has a new key in an invalid unique index.
     NewKey(RowId),

@@ -9,6 +9,7 @@ use lc_sql_types::{Result, bail};
 
 use super::check_queue::{Check, CheckKind, Queue};
 use super::children::Unseen;
+use super::exclusion::Exclusion;
 use super::foreign_key::Links;
 use super::key::EntryKey;
 use super::scanned_keys::NewKeys;
@@ -243,6 +244,7 @@ fn require_unique(cx: &mut Context, constraint: Oid, id: RowId) -> Result<()> {
     let Some((at, row)) = at.zip(fetch(cx.txn, &Snapshot::latest(), table, id)?) else { return Ok(()) };
     let (index, rules, mut key) = (&table.indexes[at], rules(cx, table)?, EntryKey::default());
     key.set(cx, index, &rules.indexes[at], id, &row)?;
+    Exclusion { table, index, rules: &rules.indexes[at] }.check(cx, &key, (id, &row))?;
     let (partition, is_wide) = (Partition::of_row(id), is_wide(table, index, &[]));
     match key.unique().map(|key| UniqueKey { table, index, key, partition, is_wide }) {
         Some(unique) if unique.has_duplicate(cx, id)? => {

@@ -195,10 +195,11 @@ impl Link {
         let needed: Vec<_> = table.columns.iter().map(|column| columns.contains(&column.id)).collect();
         let (mut reader, snapshot) = (Reader::new(table, &needed), cx.txn.current_in(partitions)?);
         reader.within(partitions);
-        let lookups = table.indexes.iter().filter(|index| index.predicate.is_none()).map(|index| {
-            let usable = leading_keys(index, columns).take_while(|at| self.casts[*at].is_none());
-            (index, usable.map(|at| parent[at].clone()).collect::<Vec<_>>())
-        });
+        let lookups =
+            table.indexes.iter().filter(|index| index.predicate.is_none() && index.is_ordered()).map(|index| {
+                let usable = leading_keys(index, columns).take_while(|at| self.casts[*at].is_none());
+                (index, usable.map(|at| parent[at].clone()).collect::<Vec<_>>())
+            });
         match lookups.max_by_key(|(_, equal)| equal.len()) {
             Some((index, equal)) if !equal.is_empty() => reader.lookup(&snapshot, index, &equal),
             _ => reader.scan(&snapshot),

@@ -173,7 +173,7 @@ fn keeps_other_keys(schema: &Schema, table: &Table, key: &ForeignKey, (old, new)
     };
     let keeps_parent =
         |other: &ForeignKey| other == key || !differ(&other.columns) || needs_no_parent(table, other, new);
-    table.indexes.iter().filter(|index| index.unique).all(stays_unique)
+    table.indexes.iter().filter(|index| index.is_constraining()).all(stays_unique)
         && table.foreign_keys().all(|(_, other)| keeps_parent(other))
         && schema.references_to(table.oid).all(|(_, _, other)| !differ(&other.parent_columns))
 }
@@ -217,7 +217,7 @@ fn add_edits(
             let (rules, mut key) = (rules(cx, table)?, EntryKey::default());
             key.set(cx, index, &rules.indexes[at], id, row)?;
             let storage = index.storage.in_partition(Partition::of_row(id));
-            edits.extend((!key.bytes.is_empty()).then(|| edit(storage, &key.bytes, Some(id.to_be_bytes().into()), id)));
+            edits.extend(key.all().map(|key| edit(storage, key, Some(id.to_be_bytes().into()), id)));
         }
     }
     for (&id, row) in changed {

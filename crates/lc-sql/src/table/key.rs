@@ -13,11 +13,15 @@ use crate::schema::{ColumnId, Index, IndexKey};
 /// The encodings of all values except NULL start with a byte in this range.
 const NOT_NULL: std::ops::Range<u8> = 0x01..0xFE;
 
-/// A row's key in one index, in a reusable buffer.
+/// A row's keys in one index, in a reusable buffer.
 #[derive(Default, PartialEq)]
 pub(super) struct EntryKey {
-    /// Empty if a partial index leaves the row out.
+    /// Empty if a partial index leaves the row out, or the index is inverted.
     pub bytes: Vec<u8>,
+    /// The keys in an inverted index, in ascending order.
+    terms: Vec<Vec<u8>>,
+    /// The length of the values that an exclusion constraint compares by `=`, if the row can violate it.
+    excluding_length: Option<usize>,
     /// The length of the values if no other row may have them, otherwise 0.
     unique_length: usize,
 }
@@ -25,18 +29,26 @@ pub(super) struct EntryKey {
 impl EntryKey {
     pub fn set(&mut self, cx: &mut Context, index: &Index, rules: &IndexRules, id: RowId, row: &[Value]) -> Result<()> {
         self.bytes.clear();
-        self.unique_length = 0;
+        self.terms.clear();
+        (self.unique_length, self.excluding_length) = (0, None);
         if let Some(predicate) = &rules.predicate
             && !matches!(predicate.eval(cx, row)?, Value::Bool(true))
         {
             return Ok(());
         }
-        let mut has_null = false;
-        for (at, key) in index.keys.iter().enumerate() {
+        if index.is_inverted() {
+            return super::inverted::push_keys(cx, index, rules, (id, row), &mut self.terms);
+        }
+        let (mut has_null, mut equal_length) = (false, 0);
+        for &at in &rules.stored_order {
             let value = rules.value(cx, at, row)?;
             has_null |= value.is_null();
-            encode(&value, key, &mut self.bytes);
+            encode(&value, &index.keys[at], &mut self.bytes);
+            if index.exclusion.get(at).is_some_and(|it| it == "=") {
+                equal_length = self.bytes.len();
+            }
         }
+        self.excluding_length = (!index.exclusion.is_empty() && !has_null).then_some(equal_length);
         if index.unique && (index.nulls_not_distinct || !has_null) {
             self.unique_length = self.bytes.len();
         }
@@ -46,6 +58,21 @@ impl EntryKey {
         Ok(())
     }
 
+    pub fn all(&self) -> impl Iterator<Item = &[u8]> {
+        self.terms.iter().chain(Some(&self.bytes).filter(|it| !it.is_empty())).map(Vec::as_slice)
+    }
+
+    /// Removes the terms that both have, so that an update writes only the others.
+    pub fn leave_differences(&mut self, other: &mut EntryKey) {
+        let shared = Vec::from_iter(self.terms.extract_if(.., |it| other.terms.binary_search(it).is_ok()));
+        other.terms.retain(|it| shared.binary_search(it).is_err());
+    }
+
+    /// The part that all conflicting rows of an exclusion constraint have. It also names their lock.
+    pub fn excluding(&self) -> Option<&[u8]> {
+        self.excluding_length.map(|length| &self.bytes[..length])
+    }
+
     /// The part that must be unique, which also names the entry's lock.
     pub fn unique(&self) -> Option<&[u8]> {
         (self.unique_length > 0).then(|| &self.bytes[..self.unique_length])
@@ -53,7 +80,7 @@ impl EntryKey {
 }
 
 #[inline]
-fn encode(value: &Value, key: &IndexKey, out: &mut Vec<u8>) {
+pub(super) fn encode(value: &Value, key: &IndexKey, out: &mut Vec<u8>) {
     let order = KeyOrder { descending: key.descending, nulls_first: key.nulls_first };
     if key.order.is_linguistic() {
         encode_key(&key.order.sort_key(value), order, out)

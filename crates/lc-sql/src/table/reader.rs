@@ -29,6 +29,7 @@ enum Source {
     Merged(Merge),
     /// The entry of `Reader::key` in a unique index.
     Entry(StorageId),
+    Row(RowId),
 }
 
 /// The entries of an index in several partitions, in the order of their keys.
@@ -94,6 +95,15 @@ impl Reader {
         });
     }
 
+    /// Starts to read a row that exists.
+    pub fn scan_row(&mut self, snapshot: &Snapshot, id: RowId) {
+        (self.snapshot, self.source) = (snapshot.clone(), Source::Row(id));
+    }
+
+    pub fn partitions(&self) -> Partitions {
+        self.partitions
+    }
+
     /// Starts to read the rows in a range of an index.
     pub fn scan_index(&mut self, snapshot: &Snapshot, index: &Index, range: KeyRange, direction: Direction) {
         self.snapshot = snapshot.clone();
@@ -145,6 +155,10 @@ impl Reader {
             }
             Source::Entries(scan) => scan.next(txn)?.map(|(key, id)| row_id(id).map(|id| (key, id))).transpose()?,
             Source::Merged(merge) => merge.next(txn)?,
+            &mut Source::Row(id) => {
+                self.source = Source::Finished;
+                Some((&[][..], id))
+            }
             &mut Source::Entry(index) => {
                 self.source = Source::Finished;
                 find_entry(txn, &self.snapshot, index, self.partitions, &self.key)?.map(|id| (&self.key[..], id))

@@ -37,6 +37,7 @@ pub(crate) struct IndexRules {
     pub predicate: Option<RowExpr>,
     /// The position of each key that is a plain column.
     positions: Vec<usize>,
+    pub(super) stored_order: Vec<usize>,
     /// The versioned rules on which the entries depend.
     pub rule_sets: BTreeSet<RuleSet>,
     /// Whether the entries are those that this node would compute. Otherwise it neither reads nor maintains them.
@@ -142,7 +143,17 @@ impl IndexRules {
         let mut rule_sets = stale::rule_sets(keys.iter().chain([&predicate]).flatten());
         rule_sets.extend(index.keys.iter().any(|key| key.order.is_linguistic()).then_some(RuleSet::Collations));
         rule_sets.extend(index.keys.iter().any(|key| key.ty.base() == Type::CITEXT).then_some(RuleSet::Unicode));
-        Ok(Self { keys, predicate, positions, is_usable: stale::is_usable(index, &rule_sets), rule_sets })
+        rule_sets.extend(
+            index.keys.iter().any(|key| key.terms == Some(lc_sql_types::Terms::Trigrams)).then_some(RuleSet::Unicode),
+        );
+        Ok(Self {
+            keys,
+            predicate,
+            positions,
+            stored_order: index.stored_order().collect(),
+            is_usable: stale::is_usable(index, &rule_sets),
+            rule_sets,
+        })
     }
 
     /// The value of one of the index's keys for a row.

@@ -12,6 +12,7 @@ use super::bulk::Bulk;
 use super::check_queue::{Check, CheckKind, Queue};
 use super::checks;
 use super::children::Removal;
+use super::exclusion::{self, Exclusion};
 use super::foreign_key::{Links, values_of};
 use super::key::EntryKey;
 use super::partitions::is_within;
@@ -97,7 +98,7 @@ impl Writer {
         cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), &self.encoded)?;
         for at in 0..self.table.indexes.len() {
             let index = &self.table.indexes[at];
-            if index.is_invalid && !index.unique {
+            if index.is_invalid && !index.is_constraining() {
                 continue;
             }
             self.key.set(cx, index, &self.rules.indexes[at], id, row)?;
@@ -148,12 +149,17 @@ impl Writer {
         cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), encoded)?;
         for at in 0..self.table.indexes.len() {
             let (index, rules) = (&self.table.indexes[at], &self.rules.indexes[at]);
-            if index.is_invalid && !index.unique {
+            if index.is_invalid && !index.is_constraining() {
+                continue;
+            }
+            let is_same = |id| identical(&old[self.table.position(id)], &new[self.table.position(id)]);
+            if index.is_inverted() && from == to && index.columns().all(is_same) {
                 continue;
             }
             self.old_key.set(cx, index, rules, old_id, old)?;
             self.key.set(cx, index, rules, id, new)?;
             if self.key != self.old_key || from != to {
+                self.key.leave_differences(&mut self.old_key);
                 if !index.is_invalid {
                     remove_entry(cx.txn, index, old_id, &self.old_key)?;
                 }
@@ -239,6 +245,13 @@ impl Writer {
                 return Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "{message}").with_constraint(&index.name));
             }
             self.key.set(cx, index, &self.rules.indexes[at], 0, row)?;
+            if self.key.excluding().is_some() {
+                exclusion::lock(cx.txn, index, partition, &self.key)?;
+                let constraint = Exclusion { table: &self.table, index, rules: &self.rules.indexes[at] };
+                if constraint.find_conflict(cx, &self.key, (partition.row(0), row))?.is_some() {
+                    return Ok(Some((0, Vec::new())));
+                }
+            }
             let Some(key) = self.key.unique() else { continue };
             let is_wide = is_wide(&self.table, index, &self.random.inserted);
             let (table, rules) = (&self.table, &self.rules.indexes[at]);
@@ -275,8 +288,17 @@ impl Writer {
             return Ok(());
         } else if index.is_invalid && self.key.unique().is_some() {
             return self.queue.push(cx, Check { constraint: index.oid, kind: CheckKind::NewKey(id) });
-        } else if index.is_invalid || self.key.bytes.is_empty() {
-            return Ok(());
+        } else if index.is_invalid {
+            return if self.key.excluding().is_some() { Err(exclusion::unchecked(index)) } else { Ok(()) };
+        } else if self.key.excluding().is_some() {
+            exclusion::lock(cx.txn, index, partition, &self.key)?;
+            // Until a deferred check, rows may overlap, and hide a conflict from the search.
+            match table.constraint_of(index.oid).filter(|_| index.deferrable) {
+                Some(constraint) => {
+                    self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Unique(id) })?
+                }
+                None => Exclusion { table, index, rules: &self.rules.indexes[at] }.check(cx, &self.key, (id, row))?,
+            }
         }
         match (self.key.unique().map(|key| UniqueKey { table, index, key, partition, is_wide }), &mut self.bulk) {
             (None, _) => {}
@@ -298,7 +320,7 @@ impl Writer {
                 }
             }
         }
-        cx.txn.put(index.storage.in_partition(partition), &self.key.bytes, &id.to_be_bytes())
+        self.key.all().try_for_each(|key| cx.txn.put(index.storage.in_partition(partition), key, &id.to_be_bytes()))
     }
 
     /// Most parents exist already, and locking them at once keeps the queue short. Other rows are checked later.
@@ -365,7 +387,8 @@ fn remove_entry(txn: &Transaction, index: &Index, id: RowId, key: &EntryKey) -> 
             return Ok(());
         }
     }
-    if key.bytes.is_empty() { Ok(()) } else { txn.remove(storage, &key.bytes) }
+    exclusion::lock(txn, index, Partition::of_row(id), key)?;
+    key.all().try_for_each(|key| txn.remove(storage, key))
 }
 
 /// True if more than `count` of the latest keys have a prefix.

@@ -120,7 +120,9 @@ impl Renumbering {
         for constraint in &mut table.constraints {
             self.change(&mut constraint.oid);
             match &mut constraint.kind {
-                ConstraintKind::PrimaryKey { index } | ConstraintKind::Unique { index } => self.change(index),
+                ConstraintKind::PrimaryKey { index }
+                | ConstraintKind::Unique { index }
+                | ConstraintKind::Exclusion { index } => self.change(index),
                 ConstraintKind::ForeignKey(key) => {
                     [&mut key.parent, &mut key.parent_index].into_iter().for_each(|oid| self.change(oid))
                 }

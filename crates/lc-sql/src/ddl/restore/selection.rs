@@ -80,7 +80,7 @@ impl Restore {
         lookup::check_database(cx, name)?;
         let found = self.old.find_relation(cx.session.search_path(), name.schema.as_deref(), &name.name);
         let old = match found.filter(|it| !is_temporary(&self.old, it.namespace())) {
-            Some(Relation::Table(old)) => old,
+            Some(Relation::Table(old)) if old.materialized.is_none() => old,
             Some(_) => bail!(WRONG_OBJECT_TYPE, "\"{}\" was not a table at that time", name.name),
             None => bail!(UNDEFINED_TABLE, "table \"{}\" did not exist at that time", name.name),
         };
@@ -101,6 +101,7 @@ impl Restore {
         needed.extend(
             old.columns.iter().filter_map(|it| it.ty.definition()).chain(old.triggers.iter().map(|it| it.function)),
         );
+        needed.extend(old.indexes.iter().flat_map(|index| self.old.extensions_of(index)));
         needed.extend(text::queries_mut(&mut object).into_iter().flat_map(|it| it.objects.clone()));
         needed.extend(text::expressions_mut(&mut object).into_iter().flat_map(|it| it.objects.clone()));
         selection.add(cx, object, (NEW_NAMESPACE, &into.name))?;

@@ -3,7 +3,9 @@
 use std::sync::LazyLock;
 use std::time::Duration;
 
-use Kind::{Bool, Charset, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Real, Text, TimeZone};
+use Kind::{
+    Bool, Charset, Choice, DateStyle, Fixed, Integer, Memory, Millis, Only, Path, Real, SearchConfig, Text, TimeZone,
+};
 use lc_sql_types::{Encoding, Error, Result, SqlState, Zone, bail, error, parse_bool, truncate_name};
 
 pub(super) struct Definition {
@@ -31,6 +33,8 @@ pub(super) enum Kind {
     Path,
     /// A number that is not negative.
     Real,
+    /// The name of a configuration of text search.
+    SearchConfig,
     Text,
     TimeZone,
 }
@@ -65,6 +69,7 @@ definitions! {
     "default_statistics_target" Integer(1, 10_000), "100", NO_EFFECT;
     "default_table_access_method" Only(&[]), "heap", NO_EFFECT;
     "default_tablespace" Only(&["pg_default"]), "", NO_EFFECT;
+    "default_text_search_config" SearchConfig, "pg_catalog.english", "The configuration of text search, if none is named.";
     "default_toast_compression" Choice(&["pglz", "lz4"]), "pglz", NO_EFFECT;
     "default_transaction_deferrable" Bool, "off", "Whether new transactions are deferrable.";
     "default_transaction_isolation" ISOLATION, "read committed", "The isolation level of new transactions.";
@@ -212,6 +217,11 @@ impl Definition {
             Only(_) => return Err(Error::unsupported(format_args!("{} = \"{value}\"", self.name))),
             Path => Some(value.to_owned()),
             Real => value.parse().ok().filter(|it: &f64| it.is_finite() && *it >= 0.0).map(|it| it.to_string()),
+            SearchConfig => {
+                let name = value.strip_prefix("pg_catalog.").unwrap_or(value);
+                let found = lc_sql_types::SearchConfig::ALL.iter().find(|it| it.name.eq_ignore_ascii_case(name));
+                found.map(|it| format!("pg_catalog.{}", it.name))
+            }
             Text => Some(truncate_name(value).to_owned()),
             TimeZone => Zone::parse(value).map(|zone| zone.name().to_owned()),
         };

@@ -150,6 +150,7 @@ impl Printer<'_> {
 
     fn operator(&self, op: &str, terms: Vec<Term>) -> Term {
         let (terms, ty) = self.operands(op, terms);
+        let op = &*names::operator_name(self.cx, op, &Vec::from_iter(terms.iter().map(|term| term.ty)));
         let [left, right] = &terms[..] else {
             return self.compound(format!("{op} {}", self.operand(&terms[0])), ty, Form::Operator(0));
         };
@@ -192,6 +193,7 @@ impl Printer<'_> {
     fn quantified(&self, left: Term, op: &str, quantifier: Quantifier, array: Term) -> Term {
         let (types, _) = self.signature(op, &[left.ty, array.ty.element().unwrap_or(array.ty)]);
         let (left, array) = (self.coerce(left, types[0]), self.coerce(array, types[1].array()));
+        let op = names::operator_name(self.cx, op, &types);
         self.compound(
             format!("{} {op} {quantifier} ({})", self.operand(&left), self.operand(&array)),
             Type::BOOL,

@@ -1,0 +1,28 @@
+-- Bit strings, money, MAC addresses, points, and Unicode's normal forms.
+SELECT B'1010', X'1F', '101'::bit(3), '101'::varbit, 5::bit(4), B'1010'::int, (-1)::bit(8), B'10'::bit(4), B'1011'::varbit(2);
+SELECT B'1010' & B'0110', B'1010' | B'0110', B'1010' # B'0110', ~B'1010', B'1010' << 1, B'1010' >> 2, B'10' || B'011';
+SELECT length(B'10101'), octet_length(B'101010101'), bit_count(B'1011'), get_bit(B'1010', 2), set_bit(B'1010', 1, 1), substring(B'110011' FROM 2 FOR 3), position(B'01' IN B'1101');
+SELECT B'10' & B'1';
+SELECT '102'::varbit;
+SELECT ('x' || 'ff')::bit(8)::int, ('x' || substr(md5('a'), 1, 16))::bit(64)::bigint;
+CREATE TABLE things (flags bit(3), more varbit(4), price money, address macaddr UNIQUE, place point);
+INSERT INTO things VALUES (B'101', B'1', '$1,234.567', '08-00-2B-01-02-03', '(1.5,-2)'), (B'001', B'', '(5)', '0800.2b01.0204', '3, 4');
+INSERT INTO things (flags) VALUES (B'1');
+INSERT INTO things (more) VALUES (B'11111');
+INSERT INTO things (address) VALUES ('08002b010203');
+SELECT * FROM things ORDER BY price;
+SELECT to_jsonb(things) FROM things ORDER BY flags;
+SELECT format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = 'things'::regclass AND attnum > 0 ORDER BY attnum;
+CREATE INDEX ON things USING brin (price);
+SELECT sum(price), min(price), max(price) FROM things;
+SELECT 12.345::money, 3::money, '1.10'::money + '2', '10'::money - '12.5', '10'::money * 2.5, 2 * '10'::money, '10'::money / 3, '10'::money / '4'::money, '-1234567.8'::money::numeric;
+SELECT 'abc'::money;
+SELECT '92233720368547758.08'::money;
+SELECT '1'::money / 0;
+SELECT trunc('08:00:2b:01:02:03'::macaddr), '08:00:2b:01:02:03'::macaddr < '08:00:2b:01:02:04';
+SELECT '08:00:2b'::macaddr;
+SELECT point(1, 2), point(0, 0) <-> point(3, 4), point(1, 2) + point(1, 1), point(1, 2) - point(1, 1), point(1, 2) ~= '(1,2)', (point(1, 2))[1];
+SELECT '(1)'::point;
+SELECT place FROM things ORDER BY place;
+SELECT place FROM things ORDER BY place <-> point(3, 3);
+SELECT length(normalize(U&'a\0308')), length(normalize('ä', NFD)), normalize('ﬁ', NFKC), U&'a\0308' IS NORMALIZED, 'ä' IS NOT NFD NORMALIZED;

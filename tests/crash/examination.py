@@ -60,6 +60,8 @@ class Examiner:
         """All that it acknowledged must be in its own journal: nobody can have told it again."""
         findings: list[Finding] = []
         wire = Wire(node.region.resp_port)
+        # Other reads are refused while a crash has left the ranges of a state transfer incomplete.
+        assert wire.ask("SESSION", "READ", "eventual").held
         for writer in self.load.of(node.name):
             claims = writer.claims
             keys = [key for key in claims.possible if key not in claims.mortal]

@@ -283,7 +283,7 @@ impl Member {
     }
 
     /// How far the rows of these keys are ahead of the applied vector; `None`: they are not.
-    pub(super) fn beyond<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<Beyond> {
+    pub(crate) fn beyond<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<Beyond> {
         if !self.state_transfer.ranges.is_uneven() && !self.are_rolled_back(keys) {
             return None;
         }

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 
 use bytes::Bytes;
 use lc_crdt::RowError;
-use lc_db::{AckRequirement, Error, Reply, Source, View};
+use lc_db::{AckRequirement, Beyond, Error, Reply, Source, View};
 use lc_repl::Time;
 
 use super::bucket_rows::{Next, Part};
@@ -125,6 +125,10 @@ impl<T> Request<T> {
         keys: &[&[u8]],
         run: &mut Reading<'_>,
     ) -> Option<Result<Reply, Error>> {
+        // The caller unwinds this read, and then takes the answer for which it has waited. Otherwise it would ask again.
+        if matches!(self.answer, Answer::Settled(_)) && member.beyond(keys) == Some(Beyond::Uneven) {
+            return None;
+        }
         let answer = std::mem::take(&mut self.answer);
         let Answer::Merged(merged, delivered) = answer else {
             self.last.delivered = answer.delivered_here();

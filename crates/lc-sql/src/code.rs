@@ -202,7 +202,7 @@ fn within<T>(cx: &mut Context, function: &Function, work: impl FnOnce(Context) -
     cx.session.set_for_function(&earlier).and(outcome)
 }
 
-/// Runs maintenance of a table as its owner. Its functions get no rights from whoever has asked for the maintenance, and
+/// Runs maintenance of a table as its owner. Its functions get no rights from the user who runs the maintenance, and
 /// leave nothing in that session that would run later: no setting, deferred trigger or temporary object.
 pub(crate) fn as_owner<T>(cx: &mut Context, table: &Table, work: impl FnOnce(&mut Context) -> Result<T>) -> Result<T> {
     let owner = cx.session.owner_of(table);

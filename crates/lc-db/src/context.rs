@@ -11,7 +11,7 @@ use crate::{Error, View};
 /// A set of writes, as text `1-42,2-17`: the replica and sequence number of each, in order; `-` if there are none.
 ///
 /// Dots repeat between shards. So a write that follows a move of its key has the move's epoch, as in `1-42@3`. A moved value
-/// keeps the names of its writes.
+/// keeps the names of its writes. The patches of a bitmap or a HyperLogLog appear as their digest, which no move changes.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Context {
     /// Sorted and without duplicates, so that equal sets compare equal.
@@ -19,12 +19,17 @@ pub struct Context {
 }
 
 impl Context {
+    /// Takes the place of a replica in the increment whose number is the digest of a string's patches.
+    pub(crate) const PATCHES: ReplicaId = ReplicaId(0);
+
     /// The writes behind the current string of a key: those of its values, and the latest increment of each replica.
     pub fn of(view: &View<'_>, key: &[u8], head: &Head) -> Context {
         let epoch = view.arrival_of(key);
         let values = head.string.siblings.iter().flat_map(|value| Context::of_value(epoch, value).writes);
-        let counts =
-            head.string.counts.iter().map(|count| WriteName { epoch, dot: Dot::new(count.replica, count.seq) });
+        let counts = head.string.counts.iter().map(|count| match count.replica {
+            Context::PATCHES => WriteName { epoch: DIGEST_EPOCH, dot: Dot::new(ReplicaId(1), count.seq) },
+            replica => WriteName { epoch, dot: Dot::new(replica, count.seq) },
+        });
         Context::of_writes(values.chain(counts).collect())
     }
 
@@ -120,6 +125,9 @@ fn dot(text: &[u8]) -> Option<WriteName> {
     let dot = Dot::new(ReplicaId(replica), number(&text[dash + 1..])?);
     Some(WriteName { epoch: epoch.get(1..).map_or(Some(0), number)?, dot })
 }
+
+/// No move has this epoch, so a digest is never taken for a write.
+const DIGEST_EPOCH: u64 = i64::MAX as u64;
 
 /// The number of values that a cell may hold.
 const DOTS_MAX: usize = limits::SIBLINGS_MAX;

@@ -79,3 +79,12 @@ pub fn command_of_patch(op: &Op) -> Option<Vec<Bytes>> {
     };
     Some([command.into(), at.key.clone()].into_iter().chain(arguments).collect())
 }
+
+/// One patch with the effect of a cell's concurrent ones.
+pub(crate) fn merged(kind: lc_crdt::Kind, cell: &lc_crdt::Cell) -> Bytes {
+    match &Vec::from_iter(cell.siblings.iter().map(|sibling| sibling.value.clone()))[..] {
+        [only] => only.clone(),
+        patches if kind == lc_crdt::Kind::Bits => crate::bits::compact(patches).into(),
+        patches => crate::hyperloglog::compact(patches).into(),
+    }
+}

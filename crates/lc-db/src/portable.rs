@@ -18,7 +18,7 @@ use lc_policy::{KeyClass, slot_of};
 
 use crate::field_expiry::{choice, choice_name, field_of};
 use crate::view::text_of;
-use crate::{Context, Error, View, bits, hyperloglog, quotas, streams};
+use crate::{Context, Error, View, patches, quotas, streams};
 
 /// Ops for another shard. The pieces of a key must be written once each, in the order in which they were read.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -198,9 +198,10 @@ fn string_ops(view: &View<'_>, key: &Bytes, head: &Head) -> Vec<Op> {
     values.into_iter().enumerate().map(op).collect()
 }
 
-/// The context of a bitmap or a HyperLogLog also names the writes of its elements, which get new dots.
+/// Whether the key's values carry the names of their writes. Patches need none, because a context has their digest.
 fn keeps_context(key: &[u8], head: &Head) -> bool {
-    KeyClass::of(key).is_client_data() && !head.has_elements()
+    let is_patched = |kind: &Kind| matches!(kind, Kind::Bits | Kind::Registers) && !head.string.is_empty();
+    KeyClass::of(key).is_client_data() && Kind::COLLECTIONS.iter().all(|it| head.length(*it) == 0 || is_patched(it))
 }
 
 /// The expiry and the field timer of a collection.
@@ -228,8 +229,7 @@ fn element_value(view: &View<'_>, at: &Address, cell: &Cell) -> Result<Option<By
     let values = || cell.siblings.iter().map(|sibling| sibling.value.clone()).collect::<Vec<_>>();
     Ok(match at.kind {
         Kind::Sorted => cell.score().map(|score| Bytes::copy_from_slice(&score.to_bits().to_le_bytes())),
-        Kind::Bits if cell.siblings.len() > 1 => Some(bits::compact(&values()).into()),
-        Kind::Registers if cell.siblings.len() > 1 => Some(hyperloglog::compact(&values()).into()),
+        Kind::Bits | Kind::Registers => Some(patches::merged(at.kind, cell)),
         Kind::Json => lc_crdt::document::flattened(cell),
         Kind::Stream => cell.winner().map(streams::with_writer),
         Kind::Group if streams::is_cursor(&at.field) => None,

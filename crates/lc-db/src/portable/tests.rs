@@ -128,7 +128,15 @@ fn a_changed_field_keeps_its_expiry_and_a_removed_one_disappears() {
 
 #[test]
 fn a_context_names_the_same_values_after_two_moves() {
-    for writes in [["SET k a", ""], ["SET k a", "SET k b"], ["INCR k", "INCR k"], ["SET k 1; INCR k", "INCR k"]] {
+    for writes in [
+        ["SET k a", ""],
+        ["SET k a", "SET k b"],
+        ["INCR k", "INCR k"],
+        ["SET k 1; INCR k", "INCR k"],
+        ["SETBIT k 1 1; SETBIT k 90000 1", "SETBIT k 2 1"],
+        ["SET k a; SETBIT k 20 1", "SETBIT k 21 1"],
+        ["PFADD k a b", "PFADD k c"],
+    ] {
         let [mut from, _] = source(writes);
         let context = from.run("CONTEXT k");
         let [between, _] = copy(&from, "k", 1);

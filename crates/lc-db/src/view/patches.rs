@@ -1,16 +1,18 @@
 //! Reads strings that have patches.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
-use lc_core::ReplicaId;
+use lc_core::{Level, ReplicaId};
 use lc_crdt::{Cell, Count, Head, Kind, Merge, Number, RowError, element_of, element_prefix};
+use sha2::{Digest, Sha256};
 
 use super::{View, text_of};
-use crate::Error;
 use crate::bits::{self, BLOCK_BYTES};
 use crate::hyperloglog::{BLOCKS, Registers};
-use crate::patches::{Log, name, parse_name};
+use crate::patches::{Log, merged, name, parse_name};
+use crate::{Context, Error};
 
 /// A string, read in parts.
 pub(crate) struct Bitmap<'a> {
@@ -130,9 +132,16 @@ impl View<'_> {
     /// context, and can only be replaced together with the value.
     pub(crate) fn head_for_context(&self, key: &[u8]) -> Result<Head, Error> {
         let mut head = self.head_of_kind(key, Kind::String)?.unwrap_or_default();
-        let mut latest = std::collections::BTreeMap::<ReplicaId, u64>::new();
+        let is_digested = self.tables.is_none_or(|tables| tables.level() >= Level::APPLICATIONS);
+        let (mut latest, mut digest) = (BTreeMap::<ReplicaId, u64>::new(), None::<Sha256>);
         for kind in [Kind::Bits, Kind::Registers].into_iter().filter(|kind| head.length(*kind) > 0) {
-            self.each_cell((key, kind), &[][..]..PAST_ALL, false, &mut |_, cell| {
+            self.each_cell((key, kind), &[][..]..PAST_ALL, false, &mut |name, cell| {
+                if is_digested {
+                    let patch = merged(kind, &cell);
+                    let digest = digest.get_or_insert_default();
+                    [&[kind as u8], name, &patch.len().to_le_bytes(), &patch].iter().for_each(|it| digest.update(it));
+                    return true;
+                }
                 for sibling in &cell.siblings {
                     let seq = latest.entry(sibling.dot.replica).or_default();
                     *seq = sibling.dot.seq.max(*seq);
@@ -140,6 +149,8 @@ impl View<'_> {
                 true
             })?;
         }
+        let number = |digest: Sha256| digest.finalize().first_chunk().map_or(1, |it| u64::from_le_bytes(*it) >> 1 | 1);
+        latest.extend(digest.map(|digest| (Context::PATCHES, number(digest))));
         let count = |(replica, seq)| Count { replica, seq, total: Number::ZERO, cut_seq: 0, cut_total: Number::ZERO };
         head.string.counts.extend(latest.into_iter().map(count));
         Ok(head)

@@ -89,11 +89,16 @@ pub(super) struct Mistaken {
     bug: SqlBug,
     /// A commit that is applied before the session's next snapshot.
     delayed: Vec<(StorageId, Vec<u8>, Option<Vec<u8>>)>,
+    /// If it repeats a fold, it waits until this entry is applied.
+    delayed_until: Option<u64>,
 }
+
+/// More than a fold itself writes, so that other commits come between it and its repetition.
+const LATER_ENTRIES: u64 = 10;
 
 impl Mistaken {
     pub(super) fn new(storage: NodeStorage, bug: SqlBug) -> Mistaken {
-        Mistaken { storage, bug, delayed: Vec::new() }
+        Mistaken { storage, bug, delayed: Vec::new(), delayed_until: None }
     }
 
     fn version_for(&mut self, at: At, id: StorageId) -> Result<At, Fault> {
@@ -116,7 +121,7 @@ impl Storage for Mistaken {
     }
 
     fn version(&mut self, wanted: Wanted) -> Result<Version, Fault> {
-        if !self.delayed.is_empty() {
+        if !self.delayed.is_empty() && self.storage.own_applied(Partition::MAIN)? >= self.delayed_until {
             let (delayed, term) = (std::mem::take(&mut self.delayed), self.term(Partition::MAIN)?);
             let changes = delayed.iter().map(|(id, key, value)| Change { storage: *id, key, value: value.as_deref() });
             self.storage.write(term, Write::Commit(&changes.collect::<Vec<_>>()))?;
@@ -170,6 +175,7 @@ impl Storage for Mistaken {
                 if first.storage == StorageId::OVERLAY =>
             {
                 let folded = changes.iter().filter(|it| it.storage != StorageId::OVERLAY);
+                self.delayed_until = self.storage.own_applied(Partition::MAIN)?.map(|last| last + LATER_ENTRIES);
                 self.delayed.extend(folded.map(|it| (it.storage, it.key.to_vec(), it.value.map(Vec::from))));
                 self.storage.write(term, write)
             }

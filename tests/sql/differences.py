@@ -49,7 +49,7 @@ def statements(script: str) -> Iterator[Statement]:
 
 def is_ordered(text: str) -> bool:
     """Whether the outermost query has ORDER BY."""
-    count = 1
+    text, count = re.sub(r"'[^']*'", "", text), 1
     while count:
         text, count = re.subn(r"\([^()]*\)", "", text)
     return bool(re.search(r"(?i)\border\s+by\b", text))

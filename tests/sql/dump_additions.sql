@@ -84,3 +84,19 @@ CREATE MATERIALIZED VIEW search.titles AS SELECT id, title FROM search.pages WHE
 CREATE UNIQUE INDEX ON search.titles (id);
 CREATE MATERIALIZED VIEW search.unfilled AS SELECT count(*) FROM search.titles WITH NO DATA;
 COMMENT ON MATERIALIZED VIEW search.titles IS 'below a';
+
+CREATE SCHEMA parts;
+CREATE COLLATION parts.any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+COMMENT ON COLLATION parts.any_case IS 'ignores case';
+CREATE TABLE parts.events (day date, kind int, mail text COLLATE parts.any_case CHECK (mail <> '')) PARTITION BY RANGE (day);
+-- With a primary key, PostgreSQL could not load its own `pg_dump --clean` twice.
+CREATE UNIQUE INDEX ON parts.events (day, kind);
+CREATE TABLE parts.early PARTITION OF parts.events FOR VALUES FROM (MINVALUE) TO ('2024-01-01') PARTITION BY HASH (kind);
+CREATE TABLE parts.early_0 PARTITION OF parts.early FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+CREATE TABLE parts.early_1 PARTITION OF parts.early FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+CREATE TABLE parts.late PARTITION OF parts.events DEFAULT PARTITION BY LIST (kind);
+CREATE TABLE parts.late_all PARTITION OF parts.late (mail DEFAULT 'x') FOR VALUES IN (1, 2, 3, 4);
+CREATE INDEX ON parts.events (mail);
+CREATE TABLE parts.remarks (day date, kind int, FOREIGN KEY (day, kind) REFERENCES parts.events (day, kind) ON DELETE CASCADE);
+INSERT INTO parts.events SELECT day, kind, 'Ann' FROM generate_series(1, 4) kind, unnest('{2023-05-01,2025-05-01}'::date[]) day;
+INSERT INTO parts.remarks VALUES ('2023-05-01', 3);

@@ -4,6 +4,8 @@ The outcome of a statement does not depend on its plan: limits follow a total or
 rows only, equal numbers print alike, and a change can violate at most one constraint. Some statements have one
 deliberate mistake, so that errors are compared too.
 
+From seed 1000 on, tables are also partitioned, and have arrays, ranges, bit strings and inverted indexes.
+
 Usage: generator.py SEED COUNT prints a script for differences.py.
 """
 
@@ -20,9 +22,28 @@ LITERALS = {
     "text": ["''", "'a'", "'A'", "'ab'", "'abc'", "'b'", "'b_'", "'é'"],
     "date": ["date '2024-01-31'", "date '2024-02-01'", "date '2024-02-29'", "date '1999-12-31'"],
     "bool": ["true", "false"],
+    "_int4": [f"'{{{it}}}'::int[]" for it in ("", "1", "2", "1,2", "2,1,3", "1,NULL")],
+    "int4range": [f"'{it}'::int4range" for it in ("empty", "[1,3)", "[2,5)", "[3,4)", "(,2)", "[4,)")],
+    "varbit": [f"B'{it}'::varbit" for it in ("", "0", "1", "01", "101")],
 }
 COLUMN_TYPES = {"int": ["smallint", "int", "bigint"], "numeric": ["numeric(20,2)"], "text": ["text", "varchar"]}
 KINDS = ["int", "int", "int", "text", "text", "numeric", "date", "bool"]
+FIRST_WIDE_SEED = 1000
+WIDE_KINDS = [*KINDS, "_int4", "_int4", "int4range", "int4range", "varbit"]
+# For each kind, the indexes on a column, and the conditions that they can serve.
+SEARCHES = {
+    "_int4": (["gin ({})"], ["{} @> <_int4>", "{} <@ <_int4>", "{} && <_int4>"]),
+    "int4range": (["gist ({})"], ["{} && <int4range>", "{} @> <int>::int", "{} <@ <int4range>", "{} -|- <int4range>"]),
+    "text": (
+        ["gin (to_tsvector('simple', {}))", "gin ({} gin_trgm_ops)"],
+        ["to_tsvector('simple', {}) @@ 'ab:* | b'", "to_tsvector('simple', {}) @@ '!a'", "{} LIKE '%abc%'", "{} ILIKE 'a%'"],
+    ),
+}
+BOUNDS = {
+    "RANGE": ["FOR VALUES FROM (MINVALUE) TO (3)", "FOR VALUES FROM (3) TO (4)", "FOR VALUES FROM (7) TO (12)", "DEFAULT"],
+    "LIST": ["FOR VALUES IN (0, 1, 7)", "FOR VALUES IN (2, NULL)", "FOR VALUES IN (4, 5, 12)", "DEFAULT"],
+    "HASH": [f"FOR VALUES WITH (MODULUS {modulus}, REMAINDER {rest})" for modulus, rest in ((2, 0), (4, 1), (4, 3))],
+}
 COMPARISONS = ["=", "=", "<>", "<>", "<", "<=", ">", ">="]
 DIRECTIONS = ["", "", " DESC", " NULLS FIRST", " DESC NULLS LAST"]
 
@@ -35,6 +56,9 @@ TEMPLATES = {
     "text": ["<text> || <text>", "lower(<text>)", "left(<text>, 1)", "<int>::text", "concat(<bool>, <numeric>)"],
     "date": ["<date> + <int>::int % 40", "date_trunc('month', <date>)::date"],
     "bool": ["<bool> AND <bool>", "<bool> OR <bool>", "NOT <bool>", "<bool> IS NOT TRUE", "<int> < <numeric>"],
+    "_int4": ["<_int4> || <_int4>", "array_remove(<_int4>, <int>::int)"],
+    "int4range": ["<int4range> * <int4range>", "range_merge(<int4range>, <int4range>)", "int4range(NULL, <int>::int)"],
+    "varbit": ["<varbit> || <varbit>", "(<int>::int::bit(3))::varbit"],
 }
 PREDICATES = ["<T> IS NULL", "<T> IS NOT NULL", "<T> IS DISTINCT FROM <T>", "<T> BETWEEN <T> AND <T>", "<T> <> <T>"]
 PREDICATES += ["<T> IN (<T>, <T>)", "<T> NOT IN (<T>, <T>)", "(<T>, <int>) > (<T>, <int>)", "<text> LIKE 'a%'"]
@@ -44,6 +68,9 @@ AGGREGATES = {
     "text": ["min(<text>)", "max(<text>)"],
     "date": ["min(<date>)", "max(<date>)"],
     "bool": ["bool_and(<bool>)", "bool_or(<bool>)"],
+    "_int4": ["min(<_int4>)", "max(<_int4>)"],
+    "int4range": ["count(<int4range>)"],
+    "varbit": ["count(<varbit>)"],
 }
 EDGES = ["UNBOUNDED PRECEDING", "2 PRECEDING", "1 PRECEDING", "CURRENT ROW", "1 FOLLOWING", "UNBOUNDED FOLLOWING"]
 MISTAKES = ["missing", "missing.id", "missing(1)", "(1 + true)", "'x'::int", "(SELECT 1, 2)", "coalesce(1, true)", "rank()"]
@@ -62,6 +89,8 @@ class Generator:
     def __init__(self, seed: int) -> None:
         self.random = random.Random(seed)
         self.pick = self.random.choice
+        self.is_wide = seed >= FIRST_WIDE_SEED
+        self.all_kinds = WIDE_KINDS if self.is_wide else KINDS
         self.tables: dict[str, Scope] = {}
         # Tables, views and the CTEs in scope.
         self.relations: dict[str, Scope] = {}
@@ -72,6 +101,7 @@ class Generator:
         self.wants_mistake = False
 
     def script(self, count: int) -> Iterator[str]:
+        yield from ["CREATE EXTENSION pg_trgm"] * self.is_wide
         for _ in range(4):
             yield from self.table()
         for _ in range(2):
@@ -97,21 +127,35 @@ class Generator:
         return f"{prefix}{self.names}"
 
     def kinds(self) -> list[str]:
-        return ["int", *self.random.choices(KINDS, k=self.random.randint(0, 3))]
+        return ["int", *self.random.choices(self.all_kinds, k=self.random.randint(0, 3))]
 
     def table(self) -> Iterator[str]:
-        name, columns = self.name("t"), outputs(["int", "text", *self.random.choices(KINDS, k=2)])
+        name, columns = self.name("t"), outputs(["int", "text", *self.random.choices(self.all_kinds, k=2)])
         self.tables[name] = self.relations[name] = [Column("id", "int"), *columns]
         definitions = [
             f"{it.text} {self.pick(COLUMN_TYPES.get(it.kind, [it.kind]))} DEFAULT {self.literal(it.kind)}" for it in columns
         ]
-        yield f"CREATE TABLE {name} (id {self.pick(COLUMN_TYPES['int'])} PRIMARY KEY, {', '.join(definitions)})"
+        definitions.insert(0, f"id {self.pick(COLUMN_TYPES['int'])} PRIMARY KEY")
+        if self.is_wide:
+            yield from self.partitioned(name, definitions, columns)
+        else:
+            yield f"CREATE TABLE {name} ({', '.join(definitions)})"
         yield f"INSERT INTO {name} VALUES {self.rows(name, self.pick([4, 12, 14, 16]))}"
         for _ in range(self.random.randint(1, 4)):
             keys = self.random.choices(["id", "c0", "c0", "c1", "c1", "c2", "c3", "lower(c1)"], k=self.pick([1, 2, 2, 3]))
             self.indexes.append((name, keys))
             predicate = self.pick(["", "", "", " WHERE c0 IS NOT NULL", " WHERE c0 > 1", " WHERE c0 IN (1, 2)"])
             yield f"CREATE INDEX ON {name} ({', '.join(key + self.pick(DIRECTIONS) for key in keys)}){predicate}"
+
+    def partitioned(self, name: str, definitions: list[str], columns: Scope) -> Iterator[str]:
+        strategy = self.pick(list(BOUNDS))
+        yield f"CREATE TABLE {name} ({', '.join(definitions)}) PARTITION BY {strategy} (id)"
+        for number, bound in enumerate(BOUNDS[strategy]):
+            own = self.random.sample(definitions, len(definitions)) if self.chance(0.3) else definitions
+            yield f"CREATE TABLE {name}_{number} ({', '.join(own)})"
+            yield f"ALTER TABLE {name} ATTACH PARTITION {name}_{number} {bound}"
+        for column in (it for it in columns if it.kind in SEARCHES):
+            yield f"CREATE INDEX ON {name} USING {self.pick(SEARCHES[column.kind][0]).format(column.text)}"
 
     def rows(self, table: str, count: int) -> str:
         def cells() -> str:
@@ -134,7 +178,9 @@ class Generator:
         if depth > 0 and self.budget > 0 and self.chance(0.1):
             return f"({self.query([kind], scope, limit=1)})"
         if depth > 0 and self.chance(0.35):
-            return f"({self.fill(self.pick(TEMPLATES[kind] * 2 + ANY_KIND), kind, scope, depth - 1)})"
+            # An array of arrays would need equal lengths.
+            general = ANY_KIND[:-1] if kind == "_int4" else ANY_KIND
+            return f"({self.fill(self.pick(TEMPLATES[kind] * 2 + general), kind, scope, depth - 1)})"
         columns = [it.text for it in scope if it.kind == kind]
         return self.pick(columns) if columns and self.chance(0.85) else self.literal(kind)
 
@@ -150,6 +196,8 @@ class Generator:
             lambda: self.fill(self.pick(PREDICATES), kind, scope, 0),
             lambda: f"({self.predicate(scope, 0)} OR {self.predicate(scope, 0)})",
         ]
+        if self.is_wide and kind in SEARCHES:
+            forms += [lambda: self.fill(self.pick(SEARCHES[kind][1]).format(column.text), kind, self.pick([scope, []]), 0)] * 4
         subqueries = [
             lambda: f"{negation}EXISTS ({self.query([kind], scope)})",
             lambda: f"{column.text} {negation}IN ({self.query([kind], self.pick([scope, []]))})",
@@ -175,7 +223,8 @@ class Generator:
         return f"SELECT {', '.join(keys)} FROM {table} WHERE {condition} ORDER BY {order} LIMIT 6"
 
     def equality(self, left: Scope, right: Scope) -> str:
-        pairs = [f"{a.text} = {b.text}" for a in left for b in right if a.kind == b.kind]
+        # PostgreSQL cannot hash bit strings, which a full join with a further condition needs.
+        pairs = [f"{a.text} = {b.text}" for a in left for b in right if a.kind == b.kind != "varbit"]
         return self.pick(pairs or ["true"])
 
     def where(self, own: Scope, outer: Scope) -> str:
@@ -258,10 +307,12 @@ class Generator:
         listed = ", ".join(f"{item} AS c{position}" for position, item in enumerate(items))
         return f"SELECT {'DISTINCT ' * self.chance(0.12)}{listed} FROM {source}{clauses}"
 
-    def aggregate(self, kind: str, scope: Scope, is_windowed: bool = False) -> Column:
+    def aggregate(self, kind: str, scope: Scope, window: str = "") -> Column:
         distinct = {"int": ["count(DISTINCT <int>)"], "text": ["string_agg(DISTINCT <text>, ',')"]}
-        call = self.fill(self.pick(AGGREGATES[kind] + ([] if is_windowed else distinct.get(kind, []))), kind, scope, 0)
-        return Column(call + self.maybe(0.2, lambda: f" FILTER (WHERE {self.predicate(scope, 0)})"), kind)
+        call = self.fill(self.pick(AGGREGATES[kind] + ([] if window else distinct.get(kind, []))), kind, scope, 0)
+        call += self.maybe(0.2, lambda: f" FILTER (WHERE {self.predicate(scope, 0)})")
+        call += f" OVER ({window})" * bool(window)
+        return Column({"int4range": "int4range(0, ({})::int)", "varbit": "({})::bit(3)::varbit"}.get(kind, "{}").format(call), kind)
 
     def window(self, kind: str, scope: Scope) -> Column:
         """Peers get the same result, so their order does not matter."""
@@ -272,11 +323,11 @@ class Generator:
         start, end = sorted(self.random.sample(range(len(EDGES)), 2))
         frame = f" {self.pick(['RANGE', 'GROUPS'])} BETWEEN {EDGES[start]} AND {EDGES[end]}"
         frame += self.pick(["", "", " EXCLUDE GROUP", " EXCLUDE TIES", " EXCLUDE CURRENT ROW"])
-        return Column(f"{self.aggregate(kind, scope, is_windowed=True).text} OVER ({window}{self.pick(['', frame])})", kind)
+        return self.aggregate(kind, scope, window + self.pick(["", frame]))
 
     def assignments(self, table: str, scope: Scope) -> str:
         """Stored values stay small, so that no later expression overflows."""
-        small = {"int": "{} % 13", "text": "left({}, 3)", "numeric": "{} % 10"}
+        small = {"int": "{} % 13", "text": "left({}, 3)", "numeric": "{} % 10", "_int4": "({})[1:3]", "varbit": "({})::varbit(3)"}
         columns = self.random.sample(self.tables[table][1:], self.pick([1, 2]))
         return ", ".join(f"{it.text} = {small.get(it.kind, '{}').format(self.expr(it.kind, scope))}" for it in columns)
 

@@ -186,6 +186,29 @@ def test_sort(servers):
     servers.report(f"sort of {ROWS * 400 / 1e9:.1f} GB, seconds", servers.execute(query), "at most 3")
 
 
+SEARCHES = {
+    "tags": "tags @> '{7, 1007}'",
+    "data jsonb_path_ops": """data @> '{"k": 7}'""",
+    "to_tsvector('english', body)": "to_tsvector('english', body) @@ '8f14e45f'",
+    "body gin_trgm_ops": "body LIKE '%f14e45%'",
+}
+
+
+def test_inverted_indexes(servers):
+    """Each condition holds for one row in 10,000."""
+    cells = "ARRAY[n % 10000, 1000 + n % 2000], jsonb_build_object('k', n % 10000), 'the note ' || left(md5((n % 10000)::text), 8)"
+    servers.execute("CREATE EXTENSION pg_trgm", "CREATE TABLE docs (id int, tags int[], data jsonb, body text)")
+    servers.execute(f"INSERT INTO docs SELECT n, {cells} FROM generate_series(1, {ROWS}) n", "VACUUM ANALYZE")
+    for key, condition in SEARCHES.items():
+        servers.report(f"CREATE INDEX on {key}, seconds", servers.execute(f"CREATE INDEX ON docs USING gin ({key})"), "at most 3")
+
+        def median_ms(server: Database, query: str = f"SELECT sum(id) FROM docs WHERE {condition}") -> float:
+            with server.connect() as client:
+                return 1000 * statistics.median(seconds(lambda: client.execute(query, prepare=False)) for _ in range(101))
+
+        servers.report(f"{condition}, ms", servers.each(median_ms), "at most 2")
+
+
 def test_join(servers, tmp_path):
     copy_sales(servers, tmp_path / "sales")
     servers.execute(

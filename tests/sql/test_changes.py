@@ -238,3 +238,15 @@ def test_a_new_snapshot_follows_the_loss_of_an_acknowledged_commit(start_cluster
     )
     later = feed.since(feed.cursor, EU)
     assert later[0]["event"] == "discarded" and copy_of(events + later) == [{"id": 1, "n": 0}]
+
+
+def test_events_name_the_partition_of_a_row(feed):
+    feed.read(
+        "CREATE TABLE t (id int PRIMARY KEY, span int4range, words tsvector) PARTITION BY RANGE (id)",
+        "CREATE TABLE low PARTITION OF t FOR VALUES FROM (0) TO (10); CREATE TABLE high PARTITION OF t DEFAULT",
+        "CREATE INDEX ON t USING gin (words)",
+    )
+    row = {"span": "[1,3)", "words": "'cat':1"}
+    assert brief(feed.read("INSERT INTO t VALUES (1, '[1,2]', to_tsvector('english', 'cats'))")) == [("set", "low", {"id": 1, **row})]
+    assert brief(feed.read("UPDATE t SET id = 11")) == [("delete", "low", {"id": 1}), ("set", "high", {"id": 11, **row})]
+    assert copy_of(feed.since(None), "high") == [{"id": 11, **row}]

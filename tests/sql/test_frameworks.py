@@ -10,6 +10,7 @@ from pathlib import Path
 
 import pytest
 from databases import Database
+from harness.ports import port_block
 from sessions import EU, US, at
 
 SOURCES, TARGET = Path(__file__).parent / "applications/frameworks", Path(__file__).parents[2] / "target"
@@ -20,7 +21,9 @@ COMMANDS = {
     "active_record": ["ruby", "active_record.rb"],
     "jdbc": ["java", "-cp", "/usr/share/java/postgresql.jar", "Ledger.java"],
     "mlflow": [PYTHON, "tracking.py"],
-    **{name: ["node", f"{name}.js"] for name in ("prisma", "drizzle", "sequelize", "typeorm", "graphile_worker")},
+    "wagtail": [PYTHON, "wagtail_site.py"],
+    "synapse": [PYTHON, "synapse_server.py"],
+    **{name: ["node", f"{name}.js"] for name in ("prisma", "drizzle", "sequelize", "typeorm", "graphile_worker", "pg_boss")},
 }
 
 
@@ -31,13 +34,15 @@ def test_a_framework(postgresql, regional_cluster, tmp_path, framework):
     def run(admin: Database, server: Database) -> str:
         with admin.connect() as client:
             client.execute(f"CREATE USER {name} PASSWORD 'secret'")
-            client.execute(f"CREATE DATABASE {name} OWNER {name}")
+            client.execute(f"CREATE DATABASE {name} OWNER {name}" + " LOCALE 'C' TEMPLATE template0" * (framework == "synapse"))
         directory = shutil.copytree(SOURCES, tmp_path / str(server.port))
         (directory / "node_modules").symlink_to(NODE / "node_modules")
         database = replace(server, name=name, user=name)
         url = database.url.replace("@", ":secret@")
         quiet = {"CHECKPOINT_DISABLE": "1", "MLFLOW_DISABLE_TELEMETRY": "true"}
-        return database.run_client(*COMMANDS[framework], cwd=directory, DATABASE_URL=url, PGPASSWORD="secret", **quiet)
+        with port_block() as port:
+            settings = {"DATABASE_URL": url, "PGPASSWORD": "secret", "HTTP_PORT": str(port), **quiet}
+            return database.run_client(*COMMANDS[framework], cwd=directory, **settings)
 
     expected = run(postgresql, postgresql)
     assert expected and run(at(regional_cluster, US, "postgres"), at(regional_cluster, EU)) == expected

@@ -189,6 +189,32 @@ def test_erased_rows_stay_erased_after_every_kind_of_restore(nodes, node, tmp_pa
         wait_until(lambda it=restored: "sql@shop" in str(it.get("/v1/erased-keys")), "the new cluster has the list")
 
 
+def test_an_erased_row_returns_neither_in_another_partition_nor_in_a_materialized_view(node):
+    client = connect(node)
+    client.execute(f'ALTER DATABASE shop PRIMARY REGION "{US}"')
+    client.execute("""
+        CREATE TABLE users (kind int, id int, PRIMARY KEY (kind, id)) PARTITION BY LIST (kind);
+        CREATE TABLE staff PARTITION OF users FOR VALUES IN (1) LOCALITY GLOBAL;
+        CREATE TABLE others PARTITION OF users DEFAULT;
+        INSERT INTO users VALUES (1, 1), (2, 2), (3, 3), (4, 1);
+        CREATE MATERIALIZED VIEW ids AS SELECT id FROM users; CREATE INDEX ON ids (id);
+        CREATE MATERIALIZED VIEW again AS TABLE ids;
+        CREATE MATERIALIZED VIEW unrelated AS SELECT 7""")
+    before = as_of(moment())
+    client.execute("""
+        UPDATE users SET kind = 5 WHERE kind = 1;
+        CREATE TABLE guests (LIKE users);
+        WITH moved AS (DELETE FROM users WHERE kind = 2 RETURNING *) INSERT INTO guests TABLE moved;
+        ALTER TABLE users ATTACH PARTITION guests FOR VALUES IN (2)""")
+    client.execute("ERASE FROM users WHERE kind IN (2, 5)")
+    client.execute(f"RESTORE DATABASE shop {before} INTO copy")
+    copy = connect(node, "copy")
+    assert copy.execute("TABLE users ORDER BY 1").fetchall() == [(3, 3), (4, 1)]
+    assert value(copy, "SELECT array_agg(matviewname::text) FROM pg_matviews WHERE ispopulated") == ["unrelated"]
+    copy.execute("REFRESH MATERIALIZED VIEW ids")
+    assert value(copy, "SELECT sum(id) FROM ids") == 4
+
+
 def test_a_restore_without_erased_rows_keeps_every_constraint(node):
     client = connect(node)
     client.execute("""

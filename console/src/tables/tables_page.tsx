@@ -27,7 +27,7 @@ const COLUMNS: Column<ListedTable>[] = [
 
 const OF_DATABASES: Column<ListedTable>[] = [
   { title: "Database", show: ({ name }) => <a href={link("sql", databaseOf(name) ?? "")}>{databaseOf(name)}</a> },
-  { title: "Partition", show: ({ name }) => <a href={link("tables", name)}>{name.split(":")[1] ?? "main"}</a> },
+  { title: "Replication group", show: ({ name }) => <a href={link("tables", name)}>{name.split(":")[1] ?? "main"}</a> },
   // A primary orders all writes, so nothing is merged.
   ...COLUMNS.slice(1).filter((_, at) => DIALS[at]?.name !== "merge"),
 ];

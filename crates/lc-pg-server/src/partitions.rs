@@ -110,7 +110,7 @@ impl Cluster for PartitionTables {
         let table = catalogue.history(&sql_partition_table(database, partition.0));
         let table = table.filter(|_| databases::is_open(&self.server, database, *oid));
         let Some((table, policy)) = table.zip(table.and_then(TableHistory::policy)) else {
-            bail!(INVALID_CATALOG_NAME, "partition {} of database \"{database}\" does not exist", partition.0);
+            bail!(INVALID_CATALOG_NAME, "replication group {} of database \"{database}\" does not exist", partition.0);
         };
         let change = match part {
             PlanPart::Home => moved_to(&plan.home),

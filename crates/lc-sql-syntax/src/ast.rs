@@ -18,9 +18,9 @@ pub use code::{
     ParameterMode, Policy, Returns, RoutineName, Timing, TriggerMode, VariableType,
 };
 pub use ddl::{
-    AlterAction, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs,
-    CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like, ObjectKind, OnCommit,
-    ReferentialAction, ReindexScope, SequenceOption,
+    AlterAction, BoundValues, CollationSource, ColumnAction, ColumnDef, Constraint, ConstraintKind, CreateIndex,
+    CreateTable, CreateTableAs, CreateView, Ddl, Deferral, ForeignKey, Identity, IndexElement, KeyConstraint, Like,
+    ObjectKind, OnCommit, PartitionBound, ReferentialAction, ReindexScope, SequenceOption, Strategy,
 };
 pub use expr::{
     Call, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnit, IsTest, Literal, OrderBy, Quantifier,
@@ -61,11 +61,13 @@ pub struct Name {
     pub schema: Option<String>,
     pub name: String,
     pub pos: Pos,
+    /// `ONLY`: a table without its partitions.
+    pub is_only: bool,
 }
 
 impl Name {
     /// A name without a position.
     pub fn new(schema: Option<&str>, name: &str) -> Name {
-        Name { database: None, schema: schema.map(str::to_owned), name: name.to_owned(), pos: Pos(0) }
+        Name { schema: schema.map(str::to_owned), name: name.to_owned(), ..Name::default() }
     }
 }

@@ -10,6 +10,7 @@ mod ddl;
 mod dml;
 mod expr;
 mod grouping;
+mod partitioning;
 mod plpgsql;
 mod query;
 mod regions;
@@ -203,7 +204,13 @@ impl<'a> Parser<'a> {
     fn refuse(&self, context: &str, phrases: &[&str]) -> Result<()> {
         let Some(phrase) = phrases.iter().find(|phrase| self.sees(phrase)) else { return Ok(()) };
         let feature = format!("{context} {}", phrase.trim_end_matches(" (").to_ascii_uppercase());
-        Err(unsupported(feature.trim_start(), self.pos()))
+        let error = unsupported(feature.trim_start(), self.pos());
+        Err(match *phrase {
+            "inherits" | "inherit" => error.with_hint("Use a partitioned table, or a view with UNION ALL."),
+            "rule" => error.with_hint("Use a trigger."),
+            "foreign data wrapper" | "foreign table" | "server" => error.with_hint("Load the rows with COPY."),
+            _ => error,
+        })
     }
 
     /// Parses a subtree. Every cycle of rules passes through here.
@@ -314,10 +321,11 @@ impl<'a> Parser<'a> {
         self.name().inspect(|table| self.tables.push(table.name.clone()))
     }
 
-    /// A table's name, with the marks for inheritance that have no effect without it.
+    /// A table's name, with or without its partitions.
     fn relation(&mut self) -> Result<Name> {
         if self.eat("only") {
-            return if self.sees("(") { self.parens(Self::table_name) } else { self.table_name() };
+            let name = if self.sees("(") { self.parens(Self::table_name) } else { self.table_name() }?;
+            return Ok(Name { is_only: true, ..name });
         }
         let name = self.table_name()?;
         self.eat("*");
@@ -357,7 +365,7 @@ pub(crate) fn name_from(mut parts: Vec<String>, pos: Pos) -> Result<Name> {
     if parts.len() > 3 {
         return Err(syntax_error(format!("improper qualified name (too many dotted names): {}", parts.join(".")), pos));
     }
-    Ok(Name { name: parts.pop().unwrap_or_default(), schema: parts.pop(), database: parts.pop(), pos })
+    Ok(Name { name: parts.pop().unwrap_or_default(), schema: parts.pop(), database: parts.pop(), pos, is_only: false })
 }
 
 fn builtin(name: &str, pos: Pos) -> Name {

@@ -317,7 +317,13 @@ impl Display for Alias {
 impl Display for FromItem {
     fn fmt(&self, f: &mut Formatter) -> fmt::Result {
         match self {
-            FromItem::Table(table) => write!(f, "{}{}", table.name, clause(" AS ", &table.alias)),
+            FromItem::Table(table) => write!(
+                f,
+                "{}{}{}",
+                if table.name.is_only { "ONLY " } else { "" },
+                table.name,
+                clause(" AS ", &table.alias)
+            ),
             FromItem::Subquery { query, lateral, alias } => {
                 write!(f, "{}({query}) AS {alias}", when(*lateral, "LATERAL "))
             }

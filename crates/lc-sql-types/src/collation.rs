@@ -1,18 +1,19 @@
 //! Collations: the order of text, and the rules for its letters.
 //!
-//! All collations are deterministic: only equal bytes are equal text. So equality, hashing and grouping need none.
+//! In a deterministic collation only equal bytes are equal text, so equality, hashing and grouping ignore it. With any
+//! other, they work on sort keys.
 
 mod letters;
+mod options;
 
 use std::cmp::Ordering;
 use std::fmt;
 use std::sync::{Arc, LazyLock, OnceLock};
 
 use icu_collator::CollatorBorrowed;
-use icu_collator::options::{AlternateHandling, CollatorOptions, MaxVariable, Strength};
-use icu_locale_core::Locale;
 
 pub use letters::Letters;
+use options::Options;
 
 use crate::value::unpadded;
 use crate::{Array, Json, Type, Value};
@@ -27,9 +28,14 @@ const LOCALES: &str = "af_ZA ar_EG ar_SA az_AZ be_BY bg_BG bn_BD bn_IN bs_BA ca_
 /// The oid of the fourth collation. The later ones follow it.
 const FIRST_GENERATED_OID: u32 = 12_340;
 
-/// One of the built-in collations.
+/// A built-in collation, or one that `CREATE COLLATION` has derived from it.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
-pub struct Collation(u16);
+pub struct Collation {
+    base: u16,
+    options: Options,
+    /// The oid of a user's collation, or 0.
+    object: u32,
+}
 
 struct Definition {
     name: String,
@@ -38,7 +44,8 @@ struct Definition {
     /// The language tag, unless text sorts by its bytes.
     tag: Option<String>,
     letters: Letters,
-    collator: OnceLock<CollatorBorrowed<'static>>,
+    /// By the options.
+    collators: OnceLock<Vec<OnceLock<CollatorBorrowed<'static>>>>,
 }
 
 static ALL: LazyLock<Vec<Definition>> = LazyLock::new(|| {
@@ -49,7 +56,7 @@ static ALL: LazyLock<Vec<Definition>> = LazyLock::new(|| {
             _ if provider == 'i' => Letters::Full,
             _ => Letters::Simple,
         };
-        Definition { name: name.to_owned(), provider, tag: tag.map(str::to_owned), letters, collator: OnceLock::new() }
+        Definition { name: name.to_owned(), provider, tag: tag.map(str::to_owned), letters, collators: OnceLock::new() }
     };
     let mut all = vec![define("default", 'd', None)];
     all.extend(["C", "POSIX", "ucs_basic", "C.utf8", "C.UTF-8"].map(|name| define(name, 'c', None)));
@@ -69,13 +76,17 @@ static ALL: LazyLock<Vec<Definition>> = LazyLock::new(|| {
 
 impl Collation {
     /// As the collation of a column, that of its database. Where text is compared, byte order with Unicode's letters.
-    pub const DEFAULT: Collation = Collation(0);
+    pub const DEFAULT: Collation = Collation::built_in(0);
     /// Byte order, and only the letters of ASCII.
-    pub const C: Collation = Collation(1);
+    pub const C: Collation = Collation::built_in(1);
 
-    /// In the order of their oids.
+    const fn built_in(base: u16) -> Collation {
+        Collation { base, options: Options::NONE, object: 0 }
+    }
+
+    /// The built-in ones, in the order of their oids.
     pub fn all() -> impl Iterator<Item = Collation> {
-        (0..ALL.len() as u16).map(Collation)
+        (0..ALL.len() as u16).map(Collation::built_in)
     }
 
     /// The collation with exactly this name.
@@ -91,6 +102,58 @@ impl Collation {
             "C" | "c" | "POSIX" | "posix" => Some(Collation::DEFAULT),
             _ => Collation::named(&format!("{language}.utf8")),
         }
+    }
+
+    /// The collation for one of ICU's locales, which may have options, as `und-u-ks-level2` does.
+    pub fn of_icu_locale(locale: &str, is_deterministic: bool) -> crate::Result<Collation> {
+        let unsupported = || crate::Error::unsupported(format_args!("the ICU locale \"{locale}\""));
+        let (tag, options) = Options::parse(locale, is_deterministic).ok_or_else(unsupported)?;
+        let language = tag.split('-').next().filter(|it| !matches!(*it, "" | "root")).unwrap_or("und");
+        let named = |tag: &str| Collation::all().find(|it| it.name().eq_ignore_ascii_case(&format!("{tag}-x-icu")));
+        Ok(Collation { options, ..named(&tag).or_else(|| named(language)).ok_or_else(unsupported)? })
+    }
+
+    /// The oid of a user's collation.
+    pub fn object(self) -> Option<u32> {
+        (self.object != 0).then_some(self.object)
+    }
+
+    /// The same rules, as those of a user's collation.
+    pub fn of_object(self, object: u32) -> Collation {
+        Collation { object, ..self }
+    }
+
+    /// The form that descriptors store.
+    pub fn to_stored(self) -> String {
+        let is_built_in = self == Collation::built_in(self.base);
+        if is_built_in { self.name().to_owned() } else { format!("{} {} {}", self.name(), self.options.0, self.object) }
+    }
+
+    /// Reads the output of [`Collation::to_stored`].
+    pub fn from_stored(text: &str) -> Option<Collation> {
+        let [name, options, object] = Vec::from_iter(text.split(' '))[..] else { return Collation::named(text) };
+        Some(Collation {
+            options: Options(options.parse().ok()?),
+            object: object.parse().ok()?,
+            ..Collation::named(name)?
+        })
+    }
+
+    /// False if texts with different bytes can be equal.
+    #[inline]
+    pub fn is_deterministic(self) -> bool {
+        self.options.is_deterministic()
+    }
+
+    /// The default, unless the collation changes which texts are equal.
+    pub fn for_equality(self) -> Collation {
+        if self.is_deterministic() { Collation::DEFAULT } else { self.for_order() }
+    }
+
+    /// Whether two values of one type are equal.
+    #[inline]
+    pub fn equals(self, a: &Value, b: &Value) -> bool {
+        a == b || !self.is_deterministic() && self.sort_key(a) == self.sort_key(b)
     }
 
     /// Whether values of the type can have a `COLLATE` clause.
@@ -114,17 +177,19 @@ impl Collation {
     }
 
     fn definition(self) -> &'static Definition {
-        &ALL[usize::from(self.0)]
+        &ALL[usize::from(self.base)]
     }
 
-    /// `collname`.
+    /// `collname`, unless it is a user's.
     pub fn name(self) -> &'static str {
         &self.definition().name
     }
 
     /// Only the first three are the same in every release.
     pub fn oid(self) -> u32 {
-        [100, 950, 951].get(usize::from(self.0)).copied().unwrap_or_else(|| FIRST_GENERATED_OID + u32::from(self.0) - 3)
+        self.object()
+            .or([100, 950, 951].get(usize::from(self.base)).copied())
+            .unwrap_or_else(|| FIRST_GENERATED_OID + u32::from(self.base) - 3)
     }
 
     /// `collprovider`: `d` for the database's, `c` for the C library's and `i` for ICU's.
@@ -152,7 +217,8 @@ impl Collation {
     /// The default if it sorts by bytes, so that equal orders are equal values.
     pub fn for_order(self) -> Collation {
         let same = |other: &Collation| (other.provider(), other.language()) == (self.provider(), self.language());
-        if self.is_linguistic() { Collation::all().find(same).unwrap_or(self) } else { Collation::DEFAULT }
+        let first = Collation::all().find(same).filter(|_| self.is_linguistic());
+        first.map_or(Collation::DEFAULT, |first| Collation { options: self.options, ..first })
     }
 
     /// The first collation with the same letters.
@@ -161,18 +227,10 @@ impl Collation {
     }
 
     fn collator(self) -> &'static CollatorBorrowed<'static> {
-        let Definition { provider, tag, collator, .. } = self.definition();
-        collator.get_or_init(|| {
-            let mut options = CollatorOptions::default();
-            if *provider == 'c' {
-                // The C library looks at spaces, punctuation and symbols only to break ties.
-                options.alternate_handling = Some(AlternateHandling::Shifted);
-                options.max_variable = Some(MaxVariable::Symbol);
-                options.strength = Some(Strength::Quaternary);
-            }
-            let locale: Locale = tag.as_deref().unwrap_or("und").parse().expect("a built-in tag is valid");
-            CollatorBorrowed::try_new(locale.into(), options).expect("the data of all locales is compiled in")
-        })
+        let Definition { provider, tag, collators, .. } = self.definition();
+        let all = collators.get_or_init(|| (0..=u8::MAX).map(|_| OnceLock::new()).collect());
+        all[usize::from(self.options.0)]
+            .get_or_init(|| self.options.collator(tag.as_deref().unwrap_or("und"), *provider))
     }
 
     /// The order of two values of one type.
@@ -201,12 +259,14 @@ impl Collation {
         }
     }
 
-    /// ICU's sort key, which has no zero byte, then a zero and the text to break ties.
+    /// ICU's sort key, which has no zero byte, then a zero and, in a deterministic collation, the text to break ties.
     fn text_key(self, text: &str) -> Vec<u8> {
         let mut key = Vec::with_capacity(text.len() * 3 + 8);
         let Ok(()) = self.collator().write_sort_key_to(text, &mut key);
         key.push(0);
-        key.extend_from_slice(text.as_bytes());
+        if self.is_deterministic() {
+            key.extend_from_slice(text.as_bytes());
+        }
         key
     }
 
@@ -226,6 +286,6 @@ impl Collation {
 
 impl fmt::Debug for Collation {
     fn fmt(&self, f: &mut fmt::Formatter) -> fmt::Result {
-        f.write_str(self.name())
+        f.write_str(&self.to_stored())
     }
 }

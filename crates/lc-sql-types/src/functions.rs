@@ -136,6 +136,18 @@ impl Function {
         }
     }
 
+    /// Whether it looks for one text in another or in an array, which needs a deterministic collation.
+    pub fn searches_text(&self, types: &[Type]) -> bool {
+        match (self.signature.name, types) {
+            (_, [ty, ..]) if !Collation::applies_to(*ty) => false,
+            ("substring", [_, pattern, ..]) => pattern.is_string(),
+            ("~~" | "!~~" | "~~*" | "!~~*" | "~" | "!~" | "~*" | "!~*" | "^@" | "@>" | "<@" | "&&", _)
+            | ("strpos" | "position" | "replace" | "split_part" | "starts_with" | "string_to_array", _)
+            | ("string_to_table" | "array_position" | "array_positions" | "array_remove" | "array_replace", _) => true,
+            (name, _) => name.starts_with("regexp_"),
+        }
+    }
+
     /// The extension that has this operator in PostgreSQL.
     pub fn extension_of_operator(&self) -> Option<&'static str> {
         self.extension.or_else(|| self.signature.args.iter().find_map(|ty| ty.extension()))

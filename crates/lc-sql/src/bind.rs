@@ -31,7 +31,7 @@ use lc_sql_syntax::ast;
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 pub(crate) use coerce::{resolve_declared, resolve_type};
-pub(crate) use collation::resolve_collation;
+pub(crate) use collation::{find_collation, resolve_collation};
 pub(crate) use region::ROUTINES;
 pub(crate) use row::RowExpr;
 pub(crate) use scope::Clause;

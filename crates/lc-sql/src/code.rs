@@ -28,7 +28,7 @@ use lc_sql_syntax::ast::Event;
 use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Fields, Result, Type, Value, bail, common_type, error};
 
-pub(crate) use body::{anonymous, check_body, needs_of, tables_of};
+pub(crate) use body::{anonymous, check_body, has_immutable_body, needs_of, tables_of};
 pub(crate) use compiled::resolve as resolve_variable_type;
 pub(crate) use loops::CodeCursor;
 

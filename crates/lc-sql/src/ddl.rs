@@ -24,6 +24,7 @@ mod names;
 mod namespace;
 pub(crate) mod online_index;
 mod options;
+mod partitioning;
 mod placement;
 mod policy;
 mod region_plan;
@@ -91,6 +92,9 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
         Ddl::CreateStatistics { name, if_not_exists, columns, table } => {
             ("CREATE", ObjectKind::Statistics, extension::create_statistics(cx, name, *if_not_exists, columns, table))
         }
+        Ddl::CreateCollation { name, if_not_exists, source } => {
+            ("CREATE", ObjectKind::Collation, collation::create(cx, name, *if_not_exists, source))
+        }
         Ddl::CreateFunction(it) if it.is_procedure => ("CREATE", ObjectKind::Procedure, routine::create(cx, it)),
         Ddl::CreateFunction(create) => ("CREATE", ObjectKind::Function, routine::create(cx, create)),
         Ddl::CreateAggregate(create) => ("CREATE", ObjectKind::Aggregate, routine::create_aggregate(cx, create)),
@@ -149,6 +153,7 @@ fn noun(kind: ObjectKind) -> &'static str {
         ObjectKind::Domain => "domain",
         ObjectKind::Extension => "extension",
         ObjectKind::Statistics => "statistics",
+        ObjectKind::Collation => "collation",
         ObjectKind::Function => "function",
         ObjectKind::Procedure => "procedure",
         ObjectKind::Aggregate => "aggregate",
@@ -167,7 +172,12 @@ fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
     let object = object.into();
     if matches!(
         object,
-        Object::Function(_) | Object::Composite(_) | Object::Domain(_) | Object::Extension(_) | Object::Statistics(_)
+        Object::Function(_)
+            | Object::Composite(_)
+            | Object::Domain(_)
+            | Object::Extension(_)
+            | Object::Statistics(_)
+            | Object::Collation(_)
     ) {
         cx.txn.require_format(lc_sql_txn::Format::Level15, "this kind of object")?;
     }
@@ -175,6 +185,7 @@ fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
     user_type::check_row_type(&cx.schema, &object)?;
     if let Object::Table(table) = &object {
         materialized::check(table)?;
+        partitioning::check(table)?;
         access::note(cx, table, table.partitions, Use::Write);
     }
     if cx.schema.object(object.header().oid).is_none() {

@@ -15,6 +15,7 @@ mod merge;
 pub(crate) mod node;
 mod order;
 mod parameters;
+mod partitioned;
 pub(crate) mod regions;
 mod search;
 mod selectivity;
@@ -39,8 +40,9 @@ use regions::{TableUse, Write};
 use selectivity::Estimator;
 
 use crate::context::Context;
+use crate::schema::Oid;
 use crate::statistics::Statistics;
-use crate::table::rules;
+use crate::table::{router, rules};
 
 /// The nodes and expressions that the planner may copy to try alternatives. Then it takes the first plan it finds.
 const EFFORT_MAX: usize = 300_000;
@@ -58,6 +60,8 @@ pub(crate) struct Program {
     pub storages: BTreeSet<StorageId>,
     /// Empty in a database without regions.
     pub uses: Vec<TableUse>,
+    /// It scans a partitioned table, so it may read nothing only because its schema is outdated.
+    pub prunes: bool,
     /// The row counts that the plan's choices rest on.
     sizes: BTreeMap<StorageId, (Partitions, f64)>,
     /// They are gone once their table has been sampled again.
@@ -69,8 +73,8 @@ struct Planner<'a, 'c> {
     cx: &'a mut Context<'c>,
     program: Program,
     estimator: Estimator,
-    /// The first slots of the scans whose statistics it has.
-    sampled: Slots,
+    /// The first slots and the tables of the scans whose statistics it has.
+    sampled: BTreeSet<(Slot, Oid)>,
     hints: &'a Hints,
     /// The estimates will be shown, so they must not tell of rows that have been erased.
     is_explained: bool,
@@ -96,6 +100,7 @@ impl Program {
             failure: None,
             storages: BTreeSet::new(),
             uses: vec![],
+            prunes: false,
             sizes: BTreeMap::new(),
             statistics: vec![],
             dependences: vec![],
@@ -104,7 +109,7 @@ impl Program {
             cx,
             program,
             estimator: Estimator::default(),
-            sampled: Slots::new(),
+            sampled: BTreeSet::new(),
             hints,
             is_explained,
             effort: 0,
@@ -150,7 +155,9 @@ impl Planner<'_, '_> {
                 self.program.storages.extend(indexes.chain([scan.table.storage]));
             }
             Step::Modify(modify) if modify.conflict.as_ref().is_some_and(|conflict| !conflict.values.is_empty()) => {
-                self.program.storages.insert(modify.table.storage);
+                self.program
+                    .storages
+                    .extend(self.cx.schema.with_partitions(modify.table.oid).iter().map(|it| it.storage));
             }
             _ => {}
         });
@@ -166,7 +173,8 @@ impl Planner<'_, '_> {
         self.program.uses.push(match &node.step {
             Step::Scan(scan) => TableUse::Read { scan: scan.clone(), is_locked: locked.contains(&scan.row_id()) },
             Step::Modify(it) if !it.table.partitions.is_empty() => {
-                TableUse::Write(Write::new(it, &node.inputs[0], &*rules(self.cx, &it.table)?))
+                let router = router(self.cx, &self.cx.schema.clone(), &it.table)?.filter(|_| it.table.is_partitioned());
+                TableUse::Write(Write::new(it, &node.inputs[0], &*rules(self.cx, &it.table)?, router.as_ref()))
             }
             _ => return Ok(()),
         });

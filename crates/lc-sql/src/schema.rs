@@ -7,6 +7,7 @@ pub(crate) mod encoding;
 mod feed;
 mod invalid;
 pub(crate) mod operator_class;
+mod partitioning;
 mod regions;
 mod types;
 
@@ -25,11 +26,12 @@ pub(crate) use descriptor::{
     Table, View,
 };
 pub use feed::FeedTable;
+pub(crate) use partitioning::{Bound, Edge, PartitionOf, Partitioning};
 pub(crate) use regions::{
     Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig, encloses,
 };
 pub use regions::{Restrictions, Survival};
-pub(crate) use types::{Composite, Declared, Domain, Extension, Statistics};
+pub(crate) use types::{Composite, Declared, Domain, Extension, NamedCollation, Statistics};
 
 /// The namespace `public`.
 pub(crate) const PUBLIC: Oid = 2200;
@@ -46,12 +48,14 @@ pub(crate) struct Schema {
     names: Names,
     /// Enums and domains.
     type_names: Names,
-    /// Functions, extensions and statistics, of which several can have one name.
+    /// Functions, extensions, statistics and collations, of which several can have one name.
     others: BTreeMap<Arc<str>, BTreeSet<Oid>>,
     /// The table or view of each index, constraint, trigger and policy.
     parts: BTreeMap<Oid, Oid>,
     /// The parent and child tables of foreign keys.
     references: BTreeSet<(Oid, Oid)>,
+    /// Partitioned tables, each with one of its partitions.
+    parents: BTreeSet<(Oid, Oid)>,
     pub rules: crate::table::RulesCache,
 }
 
@@ -164,7 +168,7 @@ impl Schema {
         }
     }
 
-    /// The functions, extensions and statistics of this name, in all namespaces.
+    /// The functions, extensions, statistics and collations of this name, in all namespaces.
     pub fn others_named(&self, name: &str) -> impl Iterator<Item = &Object> {
         self.others.get(name).into_iter().flatten().filter_map(|oid| self.object(*oid))
     }
@@ -249,7 +253,7 @@ impl Schema {
         let header = object.header();
         let all = match object {
             Object::Regions(_) => return,
-            Object::Function(_) | Object::Extension(_) | Object::Statistics(_) => {
+            Object::Function(_) | Object::Extension(_) | Object::Statistics(_) | Object::Collation(_) => {
                 let oids = self.others.entry(header.name.as_str().into()).or_default();
                 _ = if present { oids.insert(header.oid) } else { oids.remove(&header.oid) };
                 if oids.is_empty() {
@@ -283,9 +287,11 @@ impl Schema {
         if present {
             self.parts.extend(parts.map(|part| (part, table.oid)));
             self.references.extend(references);
+            self.parents.extend(table.parent().map(|parent| (parent, table.oid)));
         } else {
             parts.for_each(|part| _ = self.parts.remove(&part));
             references.for_each(|pair| _ = self.references.remove(&pair));
+            table.parent().into_iter().for_each(|parent| _ = self.parents.remove(&(parent, table.oid)));
         }
     }
 }

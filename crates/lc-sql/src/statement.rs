@@ -123,7 +123,7 @@ impl From<&Output> for ResultColumn {
 /// Whether writing these tables changes the schema, which only the main primary can do.
 fn invalidates_index(cx: &mut Context, tables: &BTreeSet<Oid>) -> Result<bool> {
     let schema = cx.schema.clone();
-    for table in tables.iter().filter_map(|oid| schema.table(*oid)).filter(|_| schema.regions().is_some()) {
+    for table in tables.iter().filter(|_| schema.regions().is_some()).flat_map(|oid| schema.with_partitions(*oid)) {
         if must_invalidate(table, &*rules(cx, table)?) {
             return Ok(true);
         }
@@ -241,8 +241,7 @@ impl Plan {
         else {
             return None;
         };
-        let reads_tables =
-            |part: &Expr| matches!(&part.op, Op::Stored(call) if call.function.volatility != Volatility::Immutable);
+        let reads_tables = |part: &Expr| matches!(&part.op, Op::Stored(call) if call.function.effective_volatility() != Volatility::Immutable);
         value.find(&reads_tables).is_none().then_some(value)
     }
 

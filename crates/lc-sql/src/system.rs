@@ -32,6 +32,7 @@ mod functions;
 mod information_schema;
 mod members;
 mod names;
+mod partitioning;
 mod privileges;
 mod regions;
 mod relations;
@@ -171,6 +172,8 @@ fn source(table: &str) -> Source {
         "pg_constraint" => {
             Source::Objects(relations::constraints, &[("oid", Part), ("conrelid", Oid), ("confrelid", Referenced)])
         }
+        "pg_inherits" => Relations(partitioning::inherits, &[("inhrelid", Oid)]),
+        "pg_partitioned_table" => Tables(partitioning::partitioned_table, &[("partrelid", Oid)]),
         "pg_sequence" => Relations(relations::sequence, &[("seqrelid", Oid)]),
         "pg_rewrite" => Relations(relations::rule, &[("ev_class", Oid)]),
         "pg_depend" => Source::Objects(dependencies::of_object, &[("objid", Key::Dependent)]),

@@ -8,6 +8,7 @@
 
 mod attempt;
 mod backfill;
+mod bounds;
 mod build;
 mod bulk;
 mod check_queue;
@@ -22,6 +23,8 @@ mod partitions;
 mod reader;
 mod restored;
 mod rewrites;
+mod routed;
+mod router;
 mod row_lock;
 mod row_version;
 mod rules;
@@ -40,9 +43,10 @@ use lc_sql_types::{Result, bail};
 
 pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable, still_recovering};
 pub(crate) use backfill::Backfill;
+pub(crate) use bounds::{Bounds, KeyTest, Pruning};
 pub(crate) use build::{
-    build_index, has_label, rebuild_index, record_versions, require_unique_across_partitions, rewrite,
-    validate_constraint, validate_not_null,
+    build_index, has_label, has_misplaced_row, rebuild_index, record_versions, require_unique_across_partitions,
+    rewrite, validate_constraint, validate_not_null,
 };
 pub(crate) use checks::{Deferred, DeferredMark, check_deferred, set_constraints};
 pub(crate) use children::child_partitions;
@@ -55,6 +59,7 @@ pub(crate) use partitions::{nearest, require_readable, require_unrestricted, res
 pub(crate) use reader::{Reader, decode_complete, fetch, likely_partition};
 pub(crate) use restored::{RowCopy, copy_partition};
 pub(crate) use rewrites::{has_null, redo_rewrites};
+pub(crate) use router::{Router, router};
 pub(crate) use row_lock::{RowLock, lock_row, require_unchanged, update_mode};
 pub(crate) use row_version::row_version;
 pub(crate) use rules::{Rules, RulesCache, bind as bind_stored, bind_default, rules};
@@ -62,7 +67,7 @@ pub(crate) use stale::{invalidate, must_invalidate};
 pub(crate) use task::run_task;
 pub(crate) use triggers::{StatementEvent, fire_after_statement, fire_for_statement};
 pub(crate) use unique::{is_wide, key_partition, may_be_random};
-pub(crate) use writer::{Random, Writer};
+pub(crate) use writer::{Arbiters, Random, Writer};
 
 use crate::context::Context;
 use crate::schema::{Index, Oid, Schema, Table};
@@ -90,6 +95,7 @@ pub(crate) fn enter(
 
 fn is_unchanged(known: &Schema, latest: &Schema, table: Oid) -> bool {
     match (known.table(table), latest.table(table)) {
+        _ if !known.has_same_bounds(latest, table) => false,
         (Some(known), Some(latest)) => Arc::ptr_eq(known, latest) || known.for_writers() == latest.for_writers(),
         (known, latest) => known.is_none() && latest.is_none(),
     }
@@ -106,8 +112,10 @@ fn require_same_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()>
 /// For a statement that was planned with the schema of an old snapshot. Its writers take the latest table, so that
 /// table may have more indexes, and indexes in later phases, unless they are unique and ready.
 pub(crate) fn require_fitting_table(known: &Schema, latest: &Schema, table: Oid) -> Result<()> {
+    known.partitions_of(table).try_for_each(|partition| require_fitting_table(known, latest, partition.oid))?;
     if let Some((old, new)) = known.table(table).zip(latest.table(table)).filter(|(old, new)| !Arc::ptr_eq(old, new))
         && new.indexes.len() >= old.indexes.len()
+        && known.has_same_bounds(latest, table)
     {
         let (mut new, is_optional) = (new.for_writers(), |index: &Index| !index.is_constraining() || !index.is_ready());
         let pairs = new.indexes.iter_mut().zip(&old.indexes);

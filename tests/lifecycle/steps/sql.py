@@ -84,6 +84,35 @@ def plan_with_statistics(run: Run) -> None:
     run.until(f"{node} plans with statistics", check)
 
 
+LETTERS = """
+CREATE COLLATION any_case (provider = icu, locale = 'und-u-ks-level2', deterministic = false);
+CREATE TABLE letters (id int PRIMARY KEY, sender text COLLATE any_case, body text) PARTITION BY RANGE (id);
+CREATE INDEX ON letters USING gin (to_tsvector('english', body));
+CREATE TABLE drafts PARTITION OF letters FOR VALUES FROM (MINVALUE) TO (0);
+CREATE MATERIALIZED VIEW letter_count AS SELECT count(*) FROM letters
+"""
+
+
+@step(when=bank.serving_nodes, weight=2)
+def search_a_new_partition(run: Run) -> None:
+    """A row moves into a new partition. The indexes of earlier steps must still agree with their rows."""
+    writer, reader = (run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2))
+
+    def check() -> None:
+        number = next(run.numbers) + 1
+        with bank.session(writer) as one, bank.session(reader) as other:
+            if one.execute("SELECT to_regclass('letters')").fetchone() == (None,):
+                one.execute(LETTERS)
+            one.execute(f"CREATE TABLE letters_{number} PARTITION OF letters FOR VALUES FROM ({number}) TO ({number + 1})")
+            one.execute(f"INSERT INTO letters VALUES ({-number}, 'Ann', 'greetings')")
+            one.execute(f"UPDATE letters SET id = -id WHERE id = {-number}; REFRESH MATERIALIZED VIEW letter_count")
+            found = other.execute("SELECT id FROM letters WHERE to_tsvector('english', body) @@ 'greet' ORDER BY id").fetchall()
+            assert found == other.execute("SELECT id FROM letters WHERE sender = 'ANN' ORDER BY id").fetchall()
+            assert found[-1] == (number,) and other.execute("TABLE letter_count").fetchone() == (len(found),)
+
+    run.until(f"{reader} finds the letter that {writer} has moved", check)
+
+
 @step(when=lambda run: run.model.bank, weight=2)
 def drop_and_restore_table(run: Run) -> None:
     """A row is erased between the restored time and the drop. The restricted table is copied too."""

@@ -86,3 +86,19 @@ SELECT parse_ident(' A . "b"".C" '), parse_ident('f(int)', false), int8send(1), 
 SELECT parse_ident('a.');
 SELECT parse_ident('a b');
 SELECT current_query(), pg_relation_is_updatable('item', true), has_table_privilege(relowner, oid, 'select') FROM pg_class WHERE relname = 'item';
+
+-- An index can call a function without IMMUTABLE whose body is one immutable expression.
+SET check_function_bodies = off;
+CREATE FUNCTION canonical(text) RETURNS text LANGUAGE sql AS $$ SELECT replace(lower($1), '-', '_') $$;
+RESET check_function_bodies;
+CREATE FUNCTION salted(text) RETURNS text LANGUAGE sql AS $$ SELECT $1 || random() $$;
+CREATE FUNCTION defined(text) RETURNS text LANGUAGE sql SECURITY DEFINER AS $$ SELECT lower($1) $$;
+CREATE TABLE packages (name text);
+CREATE UNIQUE INDEX ON packages (canonical(name));
+CREATE INDEX ON packages (salted(name));
+CREATE INDEX ON packages (defined(name));
+INSERT INTO packages VALUES ('Serde-Json');
+INSERT INTO packages VALUES ('serde_json');
+SELECT name, provolatile FROM packages, pg_proc WHERE canonical(name) = canonical('SERDE_JSON') AND proname = 'canonical';
+ALTER TABLE packages ALTER name TYPE varchar(20) USING defined(name);
+SELECT * FROM packages;

@@ -101,8 +101,6 @@ SELEC 1;
 -- refused
 CREATE RULE r AS ON DELETE TO t DO NOTHING;
 -- refused
-CREATE TABLE t (a int) PARTITION BY RANGE (a);
--- refused
 SELECT * FROM pg_class TABLESAMPLE SYSTEM (1);
 -- refused
 DELETE FROM t WHERE CURRENT OF c;

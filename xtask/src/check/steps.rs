@@ -103,7 +103,7 @@ pub const STEPS: &[Step] = &[
         "sql",
         "SQL has PostgreSQL's results; psql, pgbench, Django, SQLAlchemy and node-postgres run unchanged",
     )
-    .long(More("all its tests, with eight frameworks and the suites of asyncpg and pg8000"))
+    .long(More("all its tests, with eleven frameworks and applications, and the suites of asyncpg and pg8000"))
     .reads(&[SERVER, Folder("examples")]),
     Step::suite("cluster", "failover, forwarding, placement, a single node and more").long(ALL_TESTS).reads(&[
         SERVER,

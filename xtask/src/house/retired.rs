@@ -37,6 +37,7 @@ const ROOM_PATHS: &[&str] = &[
     "tests/applications/python/with_socketio.py",
     "tests/cluster/test_subscribers.py",
     "tests/documents/",
+    "tests/sql/applications/frameworks/synapse_server.py",
 ];
 
 /// The extensions of the languages in which `void` is a keyword.

@@ -208,7 +208,7 @@ impl Catalogue {
     fn add_partition(&mut self, command: &Command, name: &str, number: u8, policy: &Policy) -> Result<Done, Refused> {
         let table = sql_partition_table(name, number);
         if number >= limits::SQL_PARTITIONS_MAX {
-            return Err(Refused::bounds("partition", number, format!("below {}", limits::SQL_PARTITIONS_MAX)));
+            return Err(Refused::bounds("replication group", number, format!("below {}", limits::SQL_PARTITIONS_MAX)));
         } else if self.declared_table(&table).is_ok() {
             return Ok(Done::unchanged(Outcome::Noted));
         }

@@ -42,6 +42,11 @@ pub enum Ddl {
         columns: Vec<Expr>,
         table: Name,
     },
+    CreateCollation {
+        name: Name,
+        if_not_exists: bool,
+        source: CollationSource,
+    },
     CreateFunction(Box<CreateFunction>),
     CreateAggregate(Box<CreateAggregate>),
     CreateTrigger(Box<CreateTrigger>),
@@ -136,6 +141,7 @@ pub enum ObjectKind {
     Domain,
     Extension,
     Statistics,
+    Collation,
     MaterializedView,
     Function,
     Procedure,
@@ -168,6 +174,40 @@ pub struct CreateTable {
     pub options: Vec<NamedOption>,
     pub on_commit: Option<OnCommit>,
     pub locality: Option<Locality>,
+    /// With `PARTITION OF`, the columns have no types, and only add to those of the parent.
+    pub partition_of: Option<Box<(Name, PartitionBound)>>,
+    pub partition_by: Option<(Strategy, Vec<IndexElement>)>,
+}
+
+/// How a partitioned table assigns rows to its partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Strategy {
+    Range,
+    List,
+    Hash,
+}
+
+/// `DEFAULT` or `FOR VALUES`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct PartitionBound {
+    pub values: BoundValues,
+    pub pos: Pos,
+}
+
+/// `MINVALUE` and `MAXVALUE` are parsed as columns.
+#[derive(Clone, Debug, PartialEq)]
+pub enum BoundValues {
+    Default,
+    List(Vec<Expr>),
+    Range { from: Vec<Expr>, to: Vec<Expr> },
+    Hash { modulus: i64, remainder: i64 },
+}
+
+/// What `CREATE COLLATION` makes its collation from.
+#[derive(Clone, Debug, PartialEq)]
+pub enum CollationSource {
+    Options(Vec<NamedOption>),
+    Copy(Name),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -339,6 +379,9 @@ pub enum AlterAction {
     SetSchema(String),
     SetLocality(Locality),
     ConfigureZone(ZoneConfig),
+    /// For an index it has no bound.
+    AttachPartition(Name, Option<PartitionBound>),
+    DetachPartition(Name),
     Owner(super::RoleName),
     SetOptions(Vec<NamedOption>),
     ResetOptions(Vec<NamedOption>),

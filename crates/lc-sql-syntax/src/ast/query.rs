@@ -95,7 +95,7 @@ pub enum FromItem {
     Join(Box<Join>),
 }
 
-/// A table, view or CTE. There is no inheritance, so `ONLY` leaves no trace.
+/// A table, view or CTE.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TableRef {
     pub name: Name,

@@ -7,7 +7,7 @@ use crate::ast::{AlterAction, ColumnAction, Ddl, ObjectKind, TriggerMode};
 
 #[rustfmt::skip]
 const UNSUPPORTED_ACTIONS: &[&str] = &[
-    "attach partition", "configure zone", "depends on", "detach partition", "disable rule", "enable always rule",
+    "configure zone", "depends on", "disable rule", "enable always rule",
     "enable replica rule", "enable rule", "inherit", "no inherit", "not of", "of", "set access method", "set tablespace",
 ];
 
@@ -40,7 +40,15 @@ impl Parser<'_> {
         use ObjectKind::{Domain, Extension, Sequence, Statistics, Table, Type, View};
         Ok(Some(match kind {
             _ if self.eat("rename to") => AlterAction::Rename(self.identifier()?),
-            Table | View | ObjectKind::MaterializedView | Sequence | Type | Domain | Extension | Statistics
+            Table
+            | View
+            | ObjectKind::MaterializedView
+            | Sequence
+            | Type
+            | Domain
+            | Extension
+            | Statistics
+            | ObjectKind::Collation
                 if self.eat("set schema") =>
             {
                 AlterAction::SetSchema(self.identifier()?)
@@ -72,7 +80,8 @@ impl Parser<'_> {
             Sequence if !matches!(self.text(), "owner" | "set" | ";" | "") => {
                 AlterAction::Sequence(self.sequence_options()?)
             }
-            _ => return Ok(None),
+            ObjectKind::Collation if self.eat("refresh version") => AlterAction::Tune(None),
+            _ => return self.partition_action(kind),
         }))
     }
 

@@ -56,8 +56,10 @@ impl Parser<'_> {
             "overlay" => builtin_call(word, self.skip().parens(Self::overlay_args)?, pos),
             "trim" => self.skip().parens(|p| p.trim(pos))?,
             "normalize" => builtin_call(word, self.skip().parens(Self::normalize_args)?, pos),
-            _ if word.starts_with("xml") || word == "treat" => {
-                return Err(unsupported(&word.to_ascii_uppercase(), pos));
+            "treat" => return Err(unsupported("TREAT", pos)),
+            _ if word.starts_with("xml") => {
+                let error = unsupported(&word.to_ascii_uppercase(), pos);
+                return Err(error.with_hint("Store XML as text, and process it in the application."));
             }
             _ => return Ok(None),
         }))

@@ -6,14 +6,14 @@ use lc_sql_types::{Error, Result, SqlState};
 
 use super::{Parser, name_from};
 use crate::ast::{
-    AlterAction, ColumnDef, CreateDomain, CreateIndex, CreateTableAs, CreateView, Ddl, Expr, ExprKind, Ident,
-    IndexElement, Name, NamedOption, ObjectKind, Pos, RoleName, SequenceOption,
+    AlterAction, CollationSource, ColumnDef, CreateDomain, CreateIndex, CreateTableAs, CreateView, Ddl, Expr, ExprKind,
+    Ident, IndexElement, Name, NamedOption, ObjectKind, Pos, RoleName, SequenceOption,
 };
 use crate::{syntax_error, unsupported};
 
 #[rustfmt::skip]
 const UNSUPPORTED_OBJECTS: &[&str] = &[
-    "access method", "cast", "collation", "conversion", "database", "default conversion", "event trigger",
+    "access method", "cast", "conversion", "database", "default conversion", "event trigger",
     "foreign data wrapper", "foreign table", "group", "language", "large object", "operator", "owned",
     "procedural language", "publication", "recursive view", "role", "rule", "server", "subscription", "system",
     "tablespace", "text search", "transform", "trusted", "user",
@@ -32,6 +32,7 @@ impl Parser<'_> {
             ("domain", ObjectKind::Domain),
             ("extension", ObjectKind::Extension),
             ("statistics", ObjectKind::Statistics),
+            ("collation", ObjectKind::Collation),
             ("materialized view", ObjectKind::MaterializedView),
             ("function", ObjectKind::Function),
             ("procedure", ObjectKind::Procedure),
@@ -76,6 +77,14 @@ impl Parser<'_> {
             "domain" => self.skip().create_domain(),
             "extension" => self.skip().create_extension(),
             "statistics" => self.skip().create_statistics(),
+            "collation" => {
+                let (if_not_exists, name) = (self.skip().eat("if not exists"), self.name()?);
+                let source = match self.after("from", Self::name)? {
+                    Some(other) => CollationSource::Copy(other),
+                    None => CollationSource::Options(self.tuple(Self::storage_option)?),
+                };
+                Ok(Ddl::CreateCollation { name, if_not_exists, source })
+            }
             "policy" => self.skip().policy(true).map(Ddl::CreatePolicy),
             "type" => {
                 let name = self.skip().name()?;

@@ -5,7 +5,7 @@ use lc_sql_types::Result;
 use super::Parser;
 use crate::ast::{
     ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Ident,
-    Identity, KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction, Statement,
+    Identity, KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction, Statement, TypeName,
 };
 use crate::{syntax_error, unsupported};
 
@@ -15,8 +15,9 @@ const LIKE_PARTS: [&str; 9] =
 impl Parser<'_> {
     pub(super) fn create_table(&mut self, temporary: bool) -> Result<Ddl> {
         let (if_not_exists, name) = (self.eat("if not exists"), self.name()?);
-        self.refuse("CREATE TABLE ...", &["of", "partition of"])?;
-        if !self.sees("(") || matches!(self.peek(2).text, "," | ")") {
+        self.refuse("CREATE TABLE ...", &["of"])?;
+        let parent = self.after("partition of", Self::table_name)?;
+        if parent.is_none() && (!self.sees("(") || matches!(self.peek(2).text, "," | ")")) {
             return self
                 .table_from_query(name, if_not_exists)
                 .map(|it| Ddl::CreateTableAs(CreateTableAs { temporary, ..it }));
@@ -25,13 +26,23 @@ impl Parser<'_> {
         let element = |p: &mut Self| {
             match p.table_constraint()? {
                 Some(constraint) => constraints.push(constraint),
+                None if parent.is_some() => {
+                    let (name, ty) =
+                        (p.ident()?, TypeName { name: Name::default(), modifiers: Vec::new(), array: false });
+                    p.eat("with options");
+                    columns.push(p.column_of_type(name, ty, &mut constraints)?)
+                }
                 None if p.eat("like") => like.push(p.like(columns.len())?),
                 None => columns.push(p.column(&mut constraints)?),
             }
             Ok(())
         };
-        self.unless("( )", |p| p.parens(|p| p.list(element)))?;
-        let (options, on_commit) = self.table_options()?;
+        if self.sees("(") {
+            self.unless("( )", |p| p.parens(|p| p.list(element)))?;
+        }
+        let partition_of =
+            parent.map(|parent| self.partition_bound().map(|bound| Box::new((parent, bound)))).transpose()?;
+        let (partition_by, (options, on_commit)) = (self.partition_by()?, self.table_options()?);
         Ok(Ddl::CreateTable(CreateTable {
             name,
             if_not_exists,
@@ -42,6 +53,8 @@ impl Parser<'_> {
             options,
             on_commit,
             locality: self.after("locality", Self::locality)?,
+            partition_of,
+            partition_by,
         }))
     }
 
@@ -124,7 +137,7 @@ impl Parser<'_> {
         self.eat("using heap");
         self.eat("without oids");
         let options = self.storage_options()?;
-        self.refuse("CREATE TABLE ...", &["inherits", "partition by", "using", "on commit delete rows"])?;
+        self.refuse("CREATE TABLE ...", &["inherits", "using", "on commit delete rows"])?;
         let actions = [("preserve rows", OnCommit::PreserveRows), ("drop", OnCommit::Drop)];
         Ok((options, self.after("on commit", |p| p.one_of(&actions))?))
     }
@@ -136,6 +149,10 @@ impl Parser<'_> {
 
     pub(super) fn column_named(&mut self, name: Ident, constraints: &mut Vec<Constraint>) -> Result<ColumnDef> {
         let ty = self.type_name()?;
+        self.column_of_type(name, ty, constraints)
+    }
+
+    fn column_of_type(&mut self, name: Ident, ty: TypeName, constraints: &mut Vec<Constraint>) -> Result<ColumnDef> {
         let mut column = ColumnDef {
             name,
             ty,

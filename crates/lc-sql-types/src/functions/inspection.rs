@@ -21,8 +21,6 @@ pub(super) const TABLE: &[Definition] = &[
         let options = a[0].as_array()?.items.clone();
         Ok(Box::new(options.into_iter().filter(|option| !option.is_null()).map(|option| split_option(&option))))
     }),
-    // No table is a partition.
-    set("pg_partition_ancestors", "(regclass) (relid regclass)", |_, _| Ok(Box::new(std::iter::empty()))).stable(),
 ];
 
 fn split_option(option: &Value) -> Result<Vec<Value>> {

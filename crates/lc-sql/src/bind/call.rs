@@ -203,6 +203,14 @@ impl Binder<'_, '_> {
                 return Err(error.at(key.expr.pos));
             }
             args.iter_mut().try_for_each(|arg| self.comparable(arg, "equality"))?;
+            for arg in &mut args {
+                match super::collation::equality_of(arg.collation)? {
+                    equality if equality.is_deterministic() || name == "count" => {
+                        *arg = std::mem::take(arg).sort_key(equality)
+                    }
+                    _ => return Err(super::collation::nondeterministic(format_args!("{name}(DISTINCT)"))),
+                }
+            }
             // PostgreSQL removes duplicates by sorting, and applications rely on that order in lists.
             if name.ends_with("_agg") {
                 order.extend(args.iter().map(SortKey::ascending));

@@ -14,6 +14,8 @@ use crate::plan::{Derivation, Expr, Op};
 use crate::schema::Declared;
 use crate::system::PG_CATALOG;
 
+const NO_SUCH_TYPES: &str = "Lightcone has neither PostGIS nor pgvector. Use point, real[] or bytea instead.";
+
 /// The protocol counts parameters in 16 bits.
 const PARAMETERS_MAX: usize = 65535;
 
@@ -44,7 +46,11 @@ pub(crate) fn resolve_declared(cx: &Context, written: &ast::TypeName) -> Result<
                 .with_hint("Use text, jsonb or an array instead.")
                 .at(pos.0))
         }
-        _ => Err(error!(UNDEFINED_OBJECT, "type \"{name}\" does not exist").at(pos.0)),
+        _ => {
+            let mut error = error!(UNDEFINED_OBJECT, "type \"{name}\" does not exist").at(pos.0);
+            error.hint = ["geometry", "geography", "vector"].contains(&name.as_str()).then(|| NO_SUCH_TYPES.into());
+            Err(error)
+        }
     }
 }
 
@@ -242,7 +248,7 @@ impl Binder<'_, '_> {
             }
             **expr = self.convert(mem::take(expr), ty)?;
         }
-        check_explicit(exprs.iter().map(|expr| &**expr))?;
+        check_explicit(self.cx, exprs.iter().map(|expr| &**expr))?;
         Ok((ty, exprs.iter().map(|expr| expr.typmod).reduce(|a, b| if a == b { a } else { -1 }).unwrap_or(-1)))
     }
 }

@@ -157,7 +157,8 @@ impl Binder<'_, '_> {
             let mut test = self.expr(when)?;
             if let Some(operand) = &operand {
                 let keyword = test.pos.saturating_sub("WHEN ".len() as u32);
-                test = self.operator("=", vec![Expr::new(Op::Operand, vec![], operand.ty), test], keyword)?;
+                let value = Expr::new(Op::Operand, vec![], operand.ty).with_collation(operand.collation);
+                test = self.operator("=", vec![value, test], keyword)?;
             }
             args.extend([self.require(test, Type::BOOL, "CASE/WHEN")?, self.expr(then)?]);
         }

@@ -5,6 +5,7 @@ use std::mem;
 use lc_sql_types::{Result, Type, Value, error};
 
 use super::Binder;
+use super::collation::{equality_of, nondeterministic};
 use crate::plan::node::{Aggregate, Node, Step};
 use crate::plan::{Expr, Op, Slot, Slots};
 
@@ -28,7 +29,14 @@ impl Binder<'_, '_> {
             if earlier.is_none() {
                 let slot = self.slot_for(&key).0;
                 (above[target].op, above[target].args) = (Op::Slot(slot), vec![]);
-                aggregate.keys.push((slot, key));
+                match equality_of(key.collation)? {
+                    equality if equality.is_deterministic() => aggregate.keys.push((slot, key)),
+                    _ if sets.is_some() => return Err(nondeterministic("grouping sets")),
+                    equality => {
+                        aggregate.keys.push((self.allocate(1), key.clone().sort_key(equality)));
+                        aggregate.dependents.push((slot, key));
+                    }
+                }
                 targets.push(target);
             }
         }
@@ -65,7 +73,7 @@ impl Binder<'_, '_> {
     /// A column may be read without being a key if every grouping set contains the primary key of its table.
     fn check_dependent(&mut self, slot: Slot, aggregate: &Aggregate) -> Result<()> {
         let is_key = |slot: &Slot| {
-            let position = aggregate.keys.iter().position(|(_, key)| key.as_slot() == Some(*slot));
+            let position = aggregate.keys.iter().position(|(_, key)| key.without_sort_key().as_slot() == Some(*slot));
             position.is_some_and(|key| aggregate.sets.iter().flat_map(|(_, sets)| sets).all(|set| set.contains(&key)))
         };
         let mut name = String::new();

@@ -16,7 +16,7 @@ impl Binder<'_, '_> {
         }
         let target = self.open_target(&merge.table, Event::Update, Privileges::SELECT)?;
         let (table, first) = (target.table.clone(), target.first);
-        let mut rows = scan(&table, &self.level.ranges[0].name, first);
+        let mut rows = scan(&table, &self.level.ranges[0].name, first, target.is_only);
         self.restrict_scan(&mut rows, &table, first, &[Privilege::Select])?;
         let source = self.hiding(1, |binder| binder.item(&merge.source))?;
         let condition = self.condition(Some(&merge.condition), Clause::On)?;

@@ -18,7 +18,7 @@ use crate::access::Privileges;
 use crate::plan::node::{Change, CheckMoment, Conflict, Modify, Node, RowCheck, Step, Usage};
 use crate::plan::{Expr, IndexShape, Op, Slot, Slots, simplify};
 use crate::schema::{Column, ColumnDefault, ColumnId, Header, Object, Oid, Table, View};
-use crate::table::{self, Random, Rules};
+use crate::table::{self, Arbiters, Random, Rules};
 
 /// New values by position in the row.
 pub(super) type Values = Vec<(usize, Expr)>;
@@ -41,6 +41,7 @@ pub(super) struct Target {
     filters: Vec<(Arc<View>, Vec<Expr>)>,
     /// The views that were being expanded when the table was found. They determine whose policies apply.
     readers: Vec<Arc<View>>,
+    pub is_only: bool,
 }
 
 impl Target {
@@ -135,7 +136,9 @@ impl Binder<'_, '_> {
     ) -> Result<Target> {
         let (target, range) = match self.writable_relation(&reference.name)? {
             Object::View(view) => self.open_view(&view, event, privilege)?,
-            Object::Table(table) => self.open_table(table)?,
+            Object::Table(table) => self
+                .open_table(table)
+                .map(|(target, range)| (Target { is_only: reference.name.is_only, ..target }, range))?,
             _ => return Err(Error::internal("a statement changes an object without rows")),
         };
         self.level.add_range(range.aliased(reference.alias.as_ref())?)?;
@@ -145,22 +148,34 @@ impl Binder<'_, '_> {
 
     pub(super) fn open_table(&mut self, table: Arc<Table>) -> Result<(Target, Range)> {
         let ((first, mut range), rules, schema) =
-            (self.table_range(&table), table::rules(self.cx, &table)?, self.cx.schema.clone());
+            (self.table_range(&table)?, table::rules(self.cx, &table)?, self.cx.schema.clone());
         for (_, column) in &mut range.system {
             if let Op::RowVersion { is_latest, .. } = &mut column.op {
                 *is_latest = true;
             }
         }
         self.effects.writes.insert(table.oid);
-        self.effects.runs_code |= rules.runs_code;
-        table
-            .triggers
-            .iter()
-            .filter_map(|it| schema.function(it.function))
-            .for_each(|function| self.will_run(function));
+        for table in [&table].into_iter().chain(schema.with_partitions(table.oid).into_iter().skip(1)) {
+            self.effects.runs_code |= table::rules(self.cx, table)?.runs_code;
+            table.triggers.iter().filter_map(|it| schema.function(it.function)).for_each(|it| self.will_run(it));
+        }
         let (named, columns) = (table.header.clone(), table.columns.iter().cloned().zip((0..).map(Some)).collect());
         let (updated, readers) = (self.allocate(1), self.views.clone());
-        Ok((Target { table, rules, first, updated, named, columns, view: None, filters: vec![], readers }, range))
+        Ok((
+            Target {
+                table,
+                rules,
+                first,
+                updated,
+                named,
+                columns,
+                view: None,
+                filters: vec![],
+                readers,
+                is_only: false,
+            },
+            range,
+        ))
     }
 
     fn returning(
@@ -213,7 +228,7 @@ impl Binder<'_, '_> {
                 let (node, range) = self.expand_view(view)?;
                 node.map((target.first..).zip(range.row_columns().iter().map(|column| column.expr.clone())).collect())
             }
-            None => scan(&target.table, &self.level.ranges[0].name, target.first),
+            None => scan(&target.table, &self.level.ranges[0].name, target.first, target.is_only),
         };
         // The views' conditions come before all others, as a security barrier needs.
         target.filters.iter().for_each(|(_, filter)| guard_rows(&mut rows, target.first, filter));
@@ -442,11 +457,12 @@ impl Binder<'_, '_> {
         if target.named.oid != target.table.oid && clause.action != ConflictAction::Nothing || target.view.is_some() {
             return Err(Error::unsupported("this ON CONFLICT for a view").at(clause.pos.0));
         }
-        let arbiters = self.arbiters(target, clause.target.as_ref())?;
-        let (excluded, mut range) = self.table_range(&target.table);
+        let named = clause.target.as_ref().map(|named| self.arbiters(target, named)).transpose()?;
+        let (excluded, mut range) = self.table_range(&target.table)?;
+        let arbiters = named.clone().map_or(Arbiters::All, Arbiters::Named);
         let mut conflict = Conflict { arbiters, excluded, values: vec![], filter: vec![] };
         if let ConflictAction::Update { assignments, filter } = &clause.action {
-            if conflict.arbiters.iter().any(|at| !target.table.indexes[*at].unique) {
+            if named.iter().flatten().any(|at| !target.table.indexes[*at].unique) {
                 bail!(WRONG_OBJECT_TYPE, "ON CONFLICT DO UPDATE not supported with exclusion constraints");
             }
             (range.name, range.namespace, range.system) = ("excluded".to_owned(), None, vec![]);
@@ -456,7 +472,7 @@ impl Binder<'_, '_> {
             conflict.filter = self.condition(filter.as_ref(), Clause::Where)?;
             self.level.ranges.pop();
         }
-        if conflict.arbiters.is_empty() && clause.target.is_some() {
+        if named.is_some_and(|named| named.is_empty()) {
             bail!(
                 INVALID_COLUMN_REFERENCE,
                 "there is no unique or exclusion constraint matching the ON CONFLICT specification"
@@ -466,16 +482,11 @@ impl Binder<'_, '_> {
     }
 
     /// The indexes whose violation counts as a conflict.
-    fn arbiters(
-        &mut self,
-        Target { table, rules, first, .. }: &Target,
-        named: Option<&ConflictTarget>,
-    ) -> Result<Vec<usize>> {
+    fn arbiters(&mut self, Target { table, rules, first, .. }: &Target, named: &ConflictTarget) -> Result<Vec<usize>> {
         let unique = (0..table.indexes.len())
             .filter(|index| table.indexes[*index].is_constraining() && table.indexes[*index].is_ready());
         match named {
-            None => Ok(unique.collect()),
-            Some(ConflictTarget::Constraint(name)) => {
+            ConflictTarget::Constraint(name) => {
                 match table.constraints.iter().find(|it| it.name == *name).map(|it| it.index()) {
                     None => {
                         bail!(UNDEFINED_OBJECT, "constraint \"{name}\" for table \"{}\" does not exist", table.name)
@@ -484,7 +495,7 @@ impl Binder<'_, '_> {
                     Some(Some(oid)) => Ok(unique.filter(|index| table.indexes[*index].oid == oid).collect()),
                 }
             }
-            Some(ConflictTarget::Index { elements, predicate }) => {
+            ConflictTarget::Index { elements, predicate } => {
                 if elements.iter().any(|element| element.descending || element.nulls_first) {
                     bail!(INVALID_COLUMN_REFERENCE, "a sort order is not allowed in ON CONFLICT clause");
                 } else if elements.iter().any(|element| element.collation.is_some() || element.operator_class.is_some())
@@ -496,8 +507,8 @@ impl Binder<'_, '_> {
                 let mut known = self.condition(predicate.as_ref(), Clause::IndexPredicate)?;
                 keys.iter_mut().chain(&mut known).try_for_each(|expr| simplify(self.cx, expr))?;
                 let fits = |shape: IndexShape| {
-                    keys.iter().all(|key| shape.keys.contains(key))
-                        && shape.keys.iter().all(|key| keys.contains(key))
+                    keys.iter().all(|key| shape.keys.iter().any(|it| it.without_sort_key() == key))
+                        && shape.keys.iter().all(|key| keys.contains(key.without_sort_key()))
                         && shape.covers(&known)
                 };
                 Ok(unique

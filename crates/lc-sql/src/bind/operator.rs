@@ -5,6 +5,7 @@ use lc_sql_types::{Coercion, Error, Result, Type, Value, can_cast, common_type, 
 
 use super::Binder;
 use super::call::at_call;
+use super::collation::take_equality;
 use super::expr::array_of;
 use crate::plan::{Callee, Expr, Op};
 
@@ -188,12 +189,16 @@ impl Binder<'_, '_> {
         let Some(element) = array.ty.element().or((array.ty == Type::UNKNOWN).then_some(Type::UNKNOWN)) else {
             return Err(error!(WRONG_OBJECT_TYPE, "op ANY/ALL (array) requires array on right side").at(pos));
         };
-        let callee = self.predicate(symbol, [left.ty, element], &operands, pos)?;
+        let mut callee = self.predicate(symbol, [left.ty, element], &operands, pos)?;
         if callee.types[1].is_array() {
             return Err(error!(UNDEFINED_OBJECT, "could not find array type for data type {}", callee.types[1]).at(pos));
         }
         let array_type = if element == callee.types[1] { array.ty } else { array_of(callee.types[1])? };
         let args = self.convert_all(operands.into(), &[callee.types[0], array_type])?;
-        Ok(Expr::boolean(Op::Quantified(callee, quantifier), args))
+        let equality = take_equality(&mut callee);
+        Ok(Expr::boolean(
+            Op::Quantified(callee, quantifier),
+            args.into_iter().map(|it| it.sort_key(equality)).collect(),
+        ))
     }
 }

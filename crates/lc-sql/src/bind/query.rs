@@ -3,6 +3,7 @@
 use lc_sql_syntax::ast::{self, QueryBody, SetOperator};
 use lc_sql_types::{Result, Type, error};
 
+use super::collation::{for_equality, nondeterministic};
 use super::scope::Range;
 use super::select::Targets;
 use super::{Binder, Clause, Output, Relation};
@@ -101,6 +102,13 @@ impl Binder<'_, '_> {
             combine.slots.push(slot);
             columns.push(Output::new(&a.name, reader.with_typmod(typmod)));
         }
+        let keys = columns.iter().filter(|_| op != SetOperator::Union || !all).map(|it| for_equality(it.expr.clone()));
+        let keys =
+            Some(keys.collect::<Result<Vec<_>>>()?).filter(|keys| keys.iter().any(|key| key.as_slot().is_none()));
+        if keys.is_some() && (op != SetOperator::Union || recursion.is_some()) {
+            return Err(nondeterministic(format_args!("this {construct}")));
+        }
+        combine.all |= keys.is_some();
         let mut inputs = Vec::new();
         for Relation { node, columns, .. } in [left, right] {
             let source: Vec<_> = columns.into_iter().map(|column| column.expr).collect();
@@ -115,7 +123,14 @@ impl Binder<'_, '_> {
                 }
             }
         }
-        Ok(Relation::new(Node::new(Step::Combine(combine), inputs), columns))
+        let node = Node::new(Step::Combine(combine), inputs);
+        Ok(Relation::new(
+            match keys {
+                Some(keys) => node.then(Step::Distinct(keys)),
+                None => node,
+            },
+            columns,
+        ))
     }
 }
 

@@ -17,6 +17,7 @@ use crate::plan::{Derivation, Expr, Fields, Op, Slot};
 use crate::routine::Routine;
 use crate::schema::{Column, Header, Object, Relation, Schema, Table, View};
 use crate::system::{self, SystemTable};
+use crate::table::router;
 
 const SEQUENCE_COLUMNS: [(&str, Type); 3] =
     [("last_value", Type::INT8), ("log_cnt", Type::INT8), ("is_called", Type::BOOL)];
@@ -30,7 +31,7 @@ fn sequence_row(cx: &mut Context, args: &[Value]) -> Result<Value> {
     Value::record(fields, vec![state.value.into(), 0.into(), state.is_called.into()])
 }
 
-pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot) -> Node {
+pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot, is_only: bool) -> Node {
     Node::new(
         Step::Scan(Box::new(Scan {
             table: table.clone(),
@@ -41,6 +42,7 @@ pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot) -> Node {
             is_lookup: false,
             regions: vec![],
             policy: vec![],
+            is_only,
         })),
         vec![],
     )
@@ -106,8 +108,8 @@ impl Binder<'_, '_> {
                 (node, Range { namespace: Some(namespace), ..range })
             }
             Found::User(Relation::Table(table)) => {
-                let (first, range) = self.table_range(table);
-                let mut node = scan(table, alias, first);
+                let (first, range) = self.table_range(table)?;
+                let mut node = scan(table, alias, first, name.is_only);
                 self.restrict_scan(&mut node, table, first, &[Privilege::Select])?;
                 (node, range)
             }
@@ -176,17 +178,21 @@ impl Binder<'_, '_> {
     }
 
     /// Allocates slots for a table's columns and row id, and returns the first.
-    pub(super) fn table_range(&mut self, table: &Arc<Table>) -> (Slot, Range) {
+    pub(super) fn table_range(&mut self, table: &Arc<Table>) -> Result<(Slot, Range)> {
         let first = self.allocate(table.columns.len() + 1);
         let mut range = self.stored_range(table, table.columns.iter().zip((first..).map(Op::Slot)));
         let keys = table.primary_key().filter(|index| !index.deferrable).into_iter().flat_map(|index| &index.keys);
         range.primary_key = keys.filter_map(|key| Some(first + table.position(key.column()?))).collect();
-        range.lockable = Ok(vec![(table.clone(), first + table.columns.len())]);
         let row_id = Expr::slot(first + table.columns.len(), Type::TID);
-        let version =
-            Expr::new(Op::RowVersion { storage: table.storage, is_latest: false }, vec![row_id.clone()], Type::XID);
-        range.system = vec![("ctid", row_id), ("xmin", version), ("tableoid", Expr::constant(table.oid, Type::OID))];
-        (first, range)
+        let router = router(self.cx, &self.cx.schema.clone(), table)?.filter(|_| table.is_partitioned());
+        let column = |at: usize| Some(Expr::slot(first + at, table.columns[at].ty));
+        let leaf = router.and_then(|router| router.leaf_expr(row_id.clone(), column));
+        range.lockable = Ok(vec![(table.clone(), first + table.columns.len(), leaf.clone())]);
+        let args = [row_id.clone()].into_iter().chain(leaf.clone()).collect();
+        let version = Expr::new(Op::RowVersion { storage: table.storage, is_latest: false }, args, Type::XID);
+        let oid = leaf.unwrap_or_else(|| Expr::constant(table.oid, Type::OID));
+        range.system = vec![("ctid", row_id), ("xmin", version), ("tableoid", oid)];
+        Ok((first, range))
     }
 
     /// Binds a part of a view's query, which sees nothing of the statement around it.

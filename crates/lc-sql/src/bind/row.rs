@@ -7,7 +7,7 @@ use super::scope::Range;
 use super::{Binder, Clause, Dependencies};
 use crate::context::Context;
 use crate::exec::evaluate;
-use crate::plan::{Expr, Op, simplify};
+use crate::plan::{Expr, Op, Slot, simplify};
 use crate::schema::Table;
 
 #[derive(Clone, Debug)]
@@ -96,6 +96,15 @@ impl RowExpr {
     /// The tree in the form in which the planner sees conditions.
     pub fn simplified(&self) -> &Expr {
         &self.simplified
+    }
+
+    /// That form, for a row whose columns are in the slots from `first` on.
+    pub fn over_slots(&self, first: Slot) -> Expr {
+        let mut expr = self.simplified.clone();
+        expr.replace(&mut |part| {
+            if let Op::Column(at) = part.op { Some(Expr::slot(first + at, part.ty)) } else { None }
+        });
+        expr
     }
 
     pub fn ty(&self) -> Type {

@@ -82,7 +82,7 @@ impl Clause {
 }
 
 /// The tables and row id slots that `FOR UPDATE` would lock, or the construct that forbids it.
-pub(super) type Lockable = Result<Vec<(Arc<Table>, Slot)>, &'static str>;
+pub(super) type Lockable = Result<Vec<(Arc<Table>, Slot, Option<Expr>)>, &'static str>;
 
 /// The state of one query while it is bound.
 #[derive(Default)]

@@ -7,6 +7,7 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{KeyOrder, Result, Type, Volatility, bail, error};
 
 use super::call::key_order;
+use super::collation::for_equality;
 use super::scope::Lockable;
 use super::{Binder, COLUMNS_MAX, Clause, Output, Relation};
 use crate::access::Privileges;
@@ -256,12 +257,17 @@ impl Binder<'_, '_> {
         };
         let keys = self.keys_in_order(order.iter().map(key).collect())?;
         let ties = keys.iter().filter(|_| query.with_ties).map(|key| key.expr.clone()).collect();
-        let unique =
-            |indexes: &[usize]| Step::Distinct(indexes.iter().map(|index| columns[*index].expr.clone()).collect());
+        let unique = |indexes: &[usize]| {
+            indexes
+                .iter()
+                .map(|index| for_equality(columns[*index].expr.clone()))
+                .collect::<Result<_>>()
+                .map(Step::Distinct)
+        };
         node = match &distinct {
             None => node.sort(keys),
-            Some(indexes) if order.iter().all(|key| indexes.contains(&key.0)) => node.then(unique(indexes)).sort(keys),
-            Some(indexes) => node.sort(keys).then(unique(indexes)),
+            Some(indexes) if order.iter().all(|key| indexes.contains(&key.0)) => node.then(unique(indexes)?).sort(keys),
+            Some(indexes) => node.sort(keys).then(unique(indexes)?),
         };
         node = self.project_sets(node, columns.iter_mut().map(|column| &mut column.expr).collect())?;
         let offset = self.row_count(query.offset.as_ref(), Clause::Offset)?;
@@ -329,7 +335,7 @@ impl Binder<'_, '_> {
                     error!(UNDEFINED_TABLE, "relation \"{}\" in {name} clause not found in FROM clause", unknown.name);
                 return Err(error.at(unknown.pos.0));
             }
-            for (table, row_id) in tables {
+            for (table, row_id, leaf) in tables {
                 if table.materialized.is_some() {
                     bail!(WRONG_OBJECT_TYPE, "cannot lock rows in materialized view \"{}\"", table.name);
                 }
@@ -337,7 +343,7 @@ impl Binder<'_, '_> {
                 self.need(table.oid, Privileges::UPDATE);
                 match locks.iter_mut().find(|lock| lock.row_id == row_id) {
                     Some(lock) => (lock.mode, lock.wait) = (lock.mode.max(mode), lock.wait.max(clause.wait)),
-                    None => locks.push(RowLock { table, row_id, mode, wait: clause.wait }),
+                    None => locks.push(RowLock { table, row_id, leaf, mode, wait: clause.wait }),
                 }
             }
         }

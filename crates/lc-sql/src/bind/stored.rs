@@ -18,7 +18,8 @@ use crate::table::bind_stored;
 impl Binder<'_, '_> {
     /// Notes where the statement must run for the sake of a function.
     pub(super) fn will_run(&mut self, function: &Arc<Function>) {
-        let (is_volatile, needs) = (function.volatility == Volatility::Volatile, code::needs_of(self.cx, function));
+        let (is_volatile, needs) =
+            (function.effective_volatility() == Volatility::Volatile, code::needs_of(self.cx, function));
         self.effects.runs_code = true;
         self.effects.calls_volatile |= is_volatile;
         self.effects.calls_primary |= is_volatile || needs.opens_cursor;

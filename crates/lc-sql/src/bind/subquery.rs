@@ -3,6 +3,7 @@
 use lc_sql_syntax::ast::{self, ExprKind, Quantifier};
 use lc_sql_types::{Comparison, Result, Type, error};
 
+use super::collation::take_equality;
 use super::expr::{array_of, stacked_if};
 use super::{Binder, Clause};
 use crate::plan::node::{Node, Subplan, Usage};
@@ -103,10 +104,15 @@ impl Binder<'_, '_> {
         check_width(outputs.len(), 1, pos)?;
         let column = Expr::default().with_collation(outputs[0].collation.weakened());
         let operands = [self.copy(&left)?, column];
-        let callee = self.predicate(symbol, [left.ty, outputs[0].ty], &operands, pos)?;
-        let outputs = self.convert_all(outputs, &callee.types[1..])?;
+        let mut callee = self.predicate(symbol, [left.ty, outputs[0].ty], &operands, pos)?;
+        let equality = take_equality(&mut callee);
+        let outputs =
+            self.convert_all(outputs, &callee.types[1..])?.into_iter().map(|it| it.sort_key(equality)).collect();
         let array = self.add_subplan(Usage::Array, node, outputs, callee.types[1].array());
-        let args = vec![self.convert(left, callee.types[0])?, self.shared(query, array)];
+        let args = vec![
+            self.convert(left, callee.types[0])?.sort_key(equality),
+            if equality.is_deterministic() { self.shared(query, array) } else { array },
+        ];
         Ok(Expr::boolean(Op::Quantified(callee, quantifier), args))
     }
 

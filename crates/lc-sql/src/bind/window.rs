@@ -84,6 +84,7 @@ impl Binder<'_, '_> {
         let mut order = self.in_clause(Clause::Window, |binder| binder.sort_keys(&window.order_by))?;
         let mut partition = self.in_clause(Clause::Window, |binder| binder.exprs(&window.partition_by))?;
         partition.iter_mut().try_for_each(|key| self.comparable(key, "equality"))?;
+        let partition = partition.into_iter().map(super::collation::for_equality).collect::<Result<_>>()?;
         let frame = match window.frame.as_deref() {
             None => Frame {
                 unit: FrameUnit::Range,

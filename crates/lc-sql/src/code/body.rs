@@ -5,13 +5,14 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::plpgsql::{Action, Code, Source};
 use lc_sql_syntax::{parse_plpgsql, parse_sql_function};
-use lc_sql_types::{Result, Type};
+use lc_sql_types::{Result, Type, Volatility};
 
 use super::StoredCall;
 use super::compiled::Compiled;
 use super::frame::Frame;
 use crate::context::Context;
 use crate::memory::Reservation;
+use crate::plan::{Expr, Op};
 use crate::routine::Routine;
 use crate::schema::{Body, Function, Header, Parameter, Schema};
 use crate::session::State;
@@ -40,6 +41,11 @@ pub(crate) struct Needs {
 }
 
 impl Function {
+    pub(crate) fn effective_volatility(&self) -> Volatility {
+        let is_inlined = self.has_immutable_body && self.settings.is_empty() && !self.is_definer;
+        if is_inlined { Volatility::Immutable } else { self.volatility }
+    }
+
     pub(super) fn is_plpgsql(&self) -> bool {
         matches!(self.body, Body::Plpgsql(_))
     }
@@ -147,5 +153,21 @@ pub(crate) fn check_body(cx: &mut Context, function: &Arc<Function>) -> Result<O
         last.map_or(Ok(None), |plan| {
             frame.check_result(plan.as_ref().and_then(|it| it.columns.as_deref())).map(|()| plan)
         })
+    })
+}
+
+/// Whether a new function in SQL only evaluates one immutable expression of built-in functions.
+pub(crate) fn has_immutable_body(cx: &mut Context, function: &Arc<Function>) -> bool {
+    let is_one_expression = |code: Arc<Code>| code.body.len() == 1 && code.tables.iter().all(|it| it.ends_with("()"));
+    if function.is_plpgsql() || function.returns_set || !function.code(cx.session).is_ok_and(is_one_expression) {
+        return false;
+    }
+    // A dump creates a function before the objects that it names.
+    let Ok(Some(plan)) = check_body(cx, function) else { return false };
+    plan.as_expression().is_some_and(|value| {
+        let is_stored = |part: &Expr| matches!(part.op, Op::Stored(_));
+        value.ty == function.result.ty
+            && value.volatility() == Volatility::Immutable
+            && value.find(&is_stored).is_none()
     })
 }

@@ -45,7 +45,7 @@ fn in_statement(mut error: Error, kind: &str, text: &str) -> Error {
 
 impl<'a, 'c> Frame<'a, 'c> {
     fn is_volatile(&self) -> bool {
-        self.call.function.volatility == Volatility::Volatile
+        self.call.function.effective_volatility() == Volatility::Volatile
     }
 
     /// The names that a statement sees, and the present types of all variables.

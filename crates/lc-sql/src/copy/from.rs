@@ -83,7 +83,7 @@ fn open_table(cx: &mut Context, name: &Name) -> Result<Arc<Table>> {
         cx.session.attempt = Attempt::default();
         let table = find_table(cx, name)?;
         cx.check_read_write("COPY FROM", table.oid)?;
-        let partition = nearest(cx, table.partitions)?.unwrap_or(Partition::MAIN);
+        let partition = nearest(cx, cx.schema.placed_in(&table))?.unwrap_or(Partition::MAIN);
         cx.txn.lock_in(partition, LockName::Object(table.oid), LockMode::RowExclusive, LockWait::Wait)?;
         cx.schema = locked_schema(cx)?;
         if Arc::ptr_eq(&table, &find_table(cx, name)?) {
@@ -100,13 +100,15 @@ impl CopyIn {
             return Ok(Route { home: None });
         };
         let table = find_table(cx, name)?;
-        if table.partitions.iter().all(|partition| regions.placement_of(partition).is_none())
+        let partitions = cx.schema.placed_in(&table);
+        if !table.is_partitioned()
+            && partitions.iter().all(|partition| regions.placement_of(partition).is_none())
             && row_count(cx.txn, table.storage, table.partitions)? == 0
         {
             return Ok(Route { home: Some(Partition::MAIN) });
         }
         cx.session.attempt = Attempt::default();
-        Ok(Route { home: nearest(cx, table.partitions)? })
+        Ok(Route { home: nearest(cx, partitions)? })
     }
 
     pub fn start(cx: &mut Context, copy: &Copy) -> Result<Self> {
@@ -124,7 +126,10 @@ impl CopyIn {
             copy.filter.as_ref().map(|it| RowExpr::bind(cx, it, Some(&table), Clause::Check, None)).transpose()?;
         filter.iter().try_for_each(|filter| refuse_generated(filter, &table))?;
         let mut writer = Writer::new(cx, &table)?;
-        let runs_code = rules(cx, &table)?.runs_code;
+        let mut runs_code = false;
+        for table in cx.schema.clone().with_partitions(table.oid) {
+            runs_code |= rules(cx, table)?.runs_code;
+        }
         if !runs_code {
             writer.allow_bulk();
         }
@@ -216,7 +221,7 @@ impl Target {
         if fields.len() > self.positions.len() {
             bail!(BAD_COPY_FILE_FORMAT, "extra data after last expected column");
         }
-        if !self.table.triggers.is_empty() {
+        if !self.table.triggers.is_empty() || self.table.is_partitioned() {
             self.row.fill(Value::Null);
         }
         for &at in &self.positions {

@@ -8,8 +8,8 @@ use lc_sql_types::{Error, Result, SqlState, bail};
 
 use super::dependency::{Item, Part};
 use super::{
-    column, constraint, drop, enum_type, locality, lookup, member, names, options, region_schema, rename, retype, save,
-    sequence, skip_duplicate, skip_missing, trigger, user_type, view, without_position, zone,
+    column, constraint, drop, enum_type, locality, lookup, member, names, options, partitioning, region_schema, rename,
+    retype, save, sequence, skip_duplicate, skip_missing, trigger, user_type, view, without_position, zone,
 };
 use crate::context::Context;
 use crate::schema::{Object, Oid, Table};
@@ -52,7 +52,8 @@ fn lock_mode(kind: ObjectKind, action: &AlterAction) -> LockMode {
         AlterAction::SetOptions(_) | AlterAction::ResetOptions(_) if kind == ObjectKind::View => {
             LockMode::AccessExclusive
         }
-        AlterAction::ValidateConstraint(_)
+        AlterAction::AttachPartition(_, Some(_))
+        | AlterAction::ValidateConstraint(_)
         | AlterAction::SetOptions(_)
         | AlterAction::ResetOptions(_)
         | AlterAction::Tune(_)
@@ -74,6 +75,9 @@ pub(super) fn alter(
     actions: &[AlterAction],
 ) -> Result<()> {
     match actions {
+        [AlterAction::AttachPartition(..)] if cx.schema.regions().is_some() => {
+            _ = locality::lock_regions(cx, LockMode::AccessShare)?
+        }
         [AlterAction::SetLocality(_)] => _ = locality::lock_regions(cx, LockMode::AccessShare)?,
         [AlterAction::ConfigureZone(_)] => _ = locality::lock_regions(cx, LockMode::AccessExclusive)?,
         _ => {}
@@ -89,14 +93,65 @@ pub(super) fn alter(
     }
     let mut actions: Vec<_> = actions.iter().collect();
     actions.sort_by_key(|action| phase(action));
-    for group in actions.chunk_by(|a, b| phase(a) == phase(b)) {
-        match phase(group[0]) {
-            Phase::Types if kind != ObjectKind::Type => retype::change_types(cx, &table_to_alter(cx, oid)?, group)?,
-            Phase::NewColumns if kind != ObjectKind::Type => add_columns(cx, oid, group)?,
-            _ => group.iter().try_for_each(|action| apply(cx, oid, action))?,
-        }
+    let groups = actions.chunk_by(|a, b| phase(a) == phase(b));
+    let Some(table) = cx.schema.table(oid).filter(|it| it.is_partitioned() || it.partition_of.is_some()).cloned()
+    else {
+        return groups.into_iter().try_for_each(|group| apply_group(cx, kind, oid, group));
+    };
+    actions.iter().try_for_each(|action| partitioning::require_alterable(cx, &table, name.is_only, action))?;
+    let recurses = !name.is_only && actions.iter().any(|action| reaches_partitions(action));
+    let partitions = if recurses { partitioning::lock_tree(cx, oid, mode)? } else { Vec::new() };
+    groups.into_iter().try_for_each(|group| apply_to_tree(cx, oid, &partitions, group))?;
+    let schema = cx.schema.clone();
+    let pairs = schema.with_ancestors(oid).zip(schema.with_ancestors(oid).skip(1)).take(1);
+    let below = schema.partitions_of(oid).filter(|_| name.is_only).zip(schema.table(oid).into_iter().cycle());
+    pairs.chain(below).try_for_each(|(table, parent)| partitioning::require_like_parent(cx, table, parent))
+}
+
+fn apply_group(cx: &mut Context, kind: ObjectKind, oid: Oid, group: &[&AlterAction]) -> Result<()> {
+    match group.first().map(|action| phase(action)) {
+        Some(Phase::Types) if kind != ObjectKind::Type => retype::change_types(cx, &table_to_alter(cx, oid)?, group),
+        Some(Phase::NewColumns) if kind != ObjectKind::Type => add_columns(cx, oid, group),
+        _ => group.iter().try_for_each(|action| apply(cx, oid, action)),
     }
-    Ok(())
+}
+
+fn reaches_partitions(action: &AlterAction) -> bool {
+    use AlterAction as It;
+    is_repeated_for_partitions(action)
+        || matches!(action, It::AddColumn { .. } | It::AlterColumn { action: ColumnAction::SetNotNull(_), .. })
+        || matches!(action, It::AddConstraint(_) | It::RenameConstraint { .. } | It::AlterConstraint { .. })
+        || matches!(action, It::ValidateConstraint(_) | It::SetTriggers { .. } | It::ConfigureZone(_))
+}
+
+/// The other changes reach the partitions through [`partitioning::propagate`].
+fn is_repeated_for_partitions(action: &AlterAction) -> bool {
+    use ColumnAction::{DropExpression, SetDefault, SetHidden, SetNotNull, SetType};
+    match action {
+        AlterAction::AlterColumn { action, .. } => {
+            matches!(action, SetType { .. } | SetDefault(_) | SetNotNull(false) | SetHidden(_) | DropExpression { .. })
+        }
+        _ => matches!(action, AlterAction::RenameColumn { .. } | AlterAction::SetLocality(_)),
+    }
+}
+
+/// Applies actions of one phase to a table and to its locked partitions.
+fn apply_to_tree(cx: &mut Context, oid: Oid, partitions: &[Oid], group: &[&AlterAction]) -> Result<()> {
+    let before = lookup::table(cx, oid)?;
+    let repeated = Vec::from_iter(group.iter().copied().filter(|action| is_repeated_for_partitions(action)));
+    let mut steps = Vec::from_iter([(oid, group)].into_iter().chain(partitions.iter().map(|it| (*it, &repeated[..]))));
+    if phase(group[0]) == Phase::Types {
+        // The foreign keys to the parent are checked against its leaves.
+        steps.reverse();
+    }
+    steps.into_iter().try_for_each(|(oid, group)| apply_group(cx, ObjectKind::Table, oid, group))?;
+    let locality = lookup::table(cx, oid)?.locality;
+    if matches!(group, [AlterAction::ConfigureZone(_)]) && locality != before.locality {
+        partitions
+            .iter()
+            .try_for_each(|oid| locality::relocate(cx, &table_to_alter(cx, *oid)?, locality.clone(), &[]))?;
+    }
+    if partitions.is_empty() { Ok(()) } else { partitioning::propagate(cx, &before) }
 }
 
 fn table_to_alter(cx: &Context, oid: Oid) -> Result<Table> {
@@ -137,6 +192,9 @@ fn apply(cx: &mut Context, oid: Oid, action: &AlterAction) -> Result<()> {
             save(cx, table)
         }
         (AlterAction::Tune(None), _) => Ok(()),
+        (AlterAction::AttachPartition(name, None), Object::Table(table)) => {
+            partitioning::attach_index(cx, &table, oid, name)
+        }
         (_, object) if object.header().oid != oid => {
             bail!(WRONG_OBJECT_TYPE, "this action cannot be performed on an index")
         }
@@ -181,6 +239,8 @@ fn alter_table(cx: &mut Context, mut table: Table, action: &AlterAction) -> Resu
                 _ => error,
             })
         }
+        AlterAction::AttachPartition(name, Some(bound)) => partitioning::attach(cx, &table, name, bound),
+        AlterAction::DetachPartition(name) => partitioning::detach(cx, &table, name),
         AlterAction::SetLocality(given) => locality::set(cx, table, given),
         AlterAction::ConfigureZone(given) => zone::configure(cx, &table, given),
         AlterAction::RenameConstraint { from, to } => rename::rename_constraint(cx, table, from, to),

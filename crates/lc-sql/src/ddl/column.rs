@@ -196,6 +196,12 @@ pub(super) fn add(cx: &mut Context, mut table: Table, definition: &ColumnDef) ->
     let at = declare(cx, &mut table, definition)?;
     define_default(cx, &mut table, at, definition).map_err(without_position)?;
     check_generated(&table)?;
+    fill_last(cx, table)
+}
+
+/// Stores a table whose last column is new.
+pub(super) fn fill_last(cx: &mut Context, mut table: Table) -> Result<()> {
+    let at = table.columns.len() - 1;
     match bind_default(cx, &table, &table.columns[at])? {
         Some(value) if table.columns[at].is_generated() || value.volatility() == Volatility::Volatile => {
             let change = cx.schema.default_sql(&table.columns[at]).map(|sql| (at, sql));
@@ -240,6 +246,10 @@ pub(super) fn alter(cx: &mut Context, mut table: Table, name: &str, action: &Col
         (ColumnAction::SetNotNull(not_null), _) => {
             if !not_null {
                 locality::require_other_column(&table, old.id)?;
+                let parent = table.parent().and_then(|oid| cx.schema.table(oid));
+                if parent.is_some_and(|it| it.columns[it.position_of(&table, old.id)].not_null) {
+                    bail!(INVALID_TABLE_DEFINITION, "column \"{name}\" is marked NOT NULL in parent table");
+                }
             }
             if !not_null
                 && table.primary_key().is_some_and(|index| index.keys.iter().any(|key| key.column() == Some(old.id)))

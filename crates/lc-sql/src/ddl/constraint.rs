@@ -5,7 +5,7 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, bail, error};
 
 use super::namespace::is_temporary;
-use super::{index, lookup, names, options, rename, save, text};
+use super::{index, lookup, names, options, partitioning, rename, save, text};
 use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
@@ -104,6 +104,9 @@ fn add_key(
         require_no_primary_key(table).map_err(|error| error.at(given.pos.0))?;
     }
     let index = match &key.using_index {
+        Some(_) if table.is_partitioned() => {
+            bail!(FEATURE_NOT_SUPPORTED, "ADD CONSTRAINT USING INDEX is not supported on partitioned tables")
+        }
         Some(name) => adopt_index(cx, table, given, name)?,
         None => new_index(cx, table, given, key)?,
     };
@@ -133,6 +136,9 @@ fn add_exclusion(
         );
     }
     for (key, symbol) in index.keys.iter().zip(operators) {
+        if !key.collation.is_deterministic() {
+            bail!(FEATURE_NOT_SUPPORTED, "nondeterministic collations are not supported for exclusion constraints");
+        }
         lc_sql_types::resolve_operator(symbol, &[key.ty; 2], cx)?;
         if symbol != "=" && !(index.method.has_classes() && ["&&", "<>", "-|-", "~="].contains(&&**symbol)) {
             bail!(WRONG_OBJECT_TYPE, "operator {symbol} is not commutative, or not one of the index's access method");
@@ -183,8 +189,13 @@ fn adopt_index(cx: &mut Context, table: &mut Table, given: &ast::Constraint, nam
         *table = lookup::table(cx, table.oid)?;
     }
     if flags(given.deferral).0 {
-        if cx.schema.references_to(table.oid).any(|(_, _, key)| key.parent_index == oid) {
-            bail!(FEATURE_NOT_SUPPORTED, "index \"{name}\" cannot become deferrable, because a foreign key uses it");
+        if table.inherited_from(oid).is_some()
+            || cx.schema.references_to(table.oid).any(|(_, _, key)| key.parent_index == oid)
+        {
+            bail!(
+                FEATURE_NOT_SUPPORTED,
+                "index \"{name}\" cannot become deferrable, because a foreign key or a parent uses it"
+            );
         }
         // The keys of a deferrable index have another form.
         table.indexes[at].deferrable = true;
@@ -214,6 +225,7 @@ fn is_plain_unique(index: &Index) -> bool {
 fn foreign_key(cx: &mut Context, table: &Table, name: &str, given: &ast::ForeignKey) -> Result<ForeignKey> {
     let parent = lookup::open_with(cx, &given.table, LockMode::ShareRowExclusive, Privileges::REFERENCES)?;
     lookup::require_kind(&cx.schema, parent, ObjectKind::Table)?;
+    partitioning::lock_tree(cx, parent, LockMode::ShareRowExclusive)?;
     let parent = lookup::table(cx, parent)?;
     let temporary = is_temporary(&cx.schema, table.namespace);
     if parent.namespace != table.namespace && (temporary || is_temporary(&cx.schema, parent.namespace)) {
@@ -222,6 +234,9 @@ fn foreign_key(cx: &mut Context, table: &Table, name: &str, given: &ast::Foreign
     }
     let (columns, mut parent_columns) = (key_columns(table, &given.columns)?, key_columns(&parent, &given.referenced)?);
     let index = referenced_index(&parent, &parent_columns)?;
+    if !cx.schema.is_complete(&parent, index.oid) {
+        bail!(INVALID_FOREIGN_KEY, "index \"{}\" of the referenced table is missing in a partition", index.name);
+    }
     if parent_columns.is_empty() {
         parent_columns.extend(index.keys.iter().filter_map(IndexKey::column));
     }

@@ -7,11 +7,13 @@ use lc_sql_syntax::parse_expr;
 use lc_sql_txn::{LockMode, Partitions};
 use lc_sql_types::{Result, SqlState, bail};
 
-use super::{column, constraint, index, locality, lookup, names, namespace, options, save, sequence, text};
+use super::{
+    column, constraint, index, locality, lookup, names, namespace, options, partitioning, save, sequence, text,
+};
 use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Object, Oid, Table};
+use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Index, Object, Oid, Table};
 use crate::statement::{Execution, Plan};
 use crate::table::Writer;
 
@@ -31,7 +33,9 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
     namespace::set_on_commit(cx, &header, create.on_commit)?;
     let (oid, mut table) = (header.oid, empty(cx, header, &create.options)?);
     let (mut declared, mut models) = (Vec::new(), Vec::new());
-    for at in 0..=create.columns.len() {
+    let parent = create.partition_of.as_deref().map(|(name, _)| partitioning::open_parent(cx, name)).transpose()?;
+    parent.iter().try_for_each(|parent| partitioning::copy_parent(cx, &mut table, parent, &create.columns))?;
+    for at in (0..=create.columns.len()).filter(|_| parent.is_none()) {
         for like in create.like.iter().filter(|like| like.at == at) {
             models.push((copy_columns(cx, &mut table, like)?, like));
         }
@@ -48,12 +52,20 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
         }
         let locality = locality::resolve(cx, &mut table, given)?;
         locality::assign(cx, &mut table, locality)?;
+    } else if let Some(parent) = &parent {
+        partitioning::copy_locality(cx, &mut table, parent)?;
     }
     for (at, definition) in declared {
         column::define_default(cx, &mut table, at, definition)?;
     }
     column::check_generated(&table)?;
+    if let Some((strategy, keys)) = &create.partition_by {
+        table.partitioning = Some(partitioning::define(cx, &table, *strategy, keys)?);
+    }
     save(cx, table)?;
+    if let Some((parent, (_, bound))) = parent.as_ref().zip(create.partition_of.as_deref()) {
+        partitioning::add(cx, parent, oid, bound)?;
+    }
     for (model, like) in models {
         if let Object::Table(model) = model {
             copy_constraints(cx, oid, &model, like)?;
@@ -98,45 +110,56 @@ fn copy_columns(cx: &mut Context, table: &mut Table, like: &Like) -> Result<Obje
 
 fn copy_constraints(cx: &mut Context, oid: Oid, model: &Table, like: &Like) -> Result<()> {
     let (mut table, includes) = (lookup::table(cx, oid)?, |what| like.including.contains(&what));
-    let push = |cx: &Context, table: &mut Table, original: &Constraint, name: String, kind| -> Result<()> {
-        constraint::require_free_name(table, &name)?;
-        let comment = original.comment.clone().filter(|_| includes("comments"));
-        table.constraints.push(Constraint {
-            oid: cx.txn.next_oid()?,
-            name,
-            kind,
-            comment,
-            validated: true,
-            ..*original
-        });
-        Ok(())
-    };
     for original in model.constraints.iter().filter(|_| includes("constraints")) {
         if let ConstraintKind::Check(check) = &original.kind {
             let (check, _) = text::store(cx, &parse_expr(&check.sql)?, Some(&table), Clause::Check, None)?;
-            push(cx, &mut table, original, original.name.clone(), ConstraintKind::Check(check))?;
+            push_copy(
+                cx,
+                &mut table,
+                Constraint { kind: ConstraintKind::Check(check), ..original.clone() },
+                includes("comments"),
+            )?;
         }
     }
     for original in model.indexes.iter().filter(|_| includes("indexes")) {
-        let (mut copy, key) = (index::rebind(cx, model, original, &table)?, model.constraint_of(original.oid));
-        (copy.oid, copy.storage) = (cx.txn.next_oid()?, cx.txn.create_storage()?);
-        copy.comment = copy.comment.filter(|_| includes("comments"));
-        let (suffix, kind) = match key.map(|key| &key.kind) {
-            Some(ConstraintKind::PrimaryKey { .. }) => {
-                constraint::require_no_primary_key(&table)?;
-                ("pkey", Some(ConstraintKind::PrimaryKey { index: copy.oid }))
-            }
-            Some(ConstraintKind::Exclusion { .. }) => ("excl", Some(ConstraintKind::Exclusion { index: copy.oid })),
-            Some(_) => ("key", Some(ConstraintKind::Unique { index: copy.oid })),
-            None => ("idx", None),
-        };
-        let name = index::attach(cx, &mut table, copy, None, suffix)?.name.clone();
-        if let Some((key, kind)) = key.zip(kind) {
-            push(cx, &mut table, key, name, kind)?;
-        }
+        copy_index(cx, (model, original), &mut table, includes("comments"))?;
         save(cx, table.clone())?;
     }
     save(cx, table)
+}
+
+fn push_copy(cx: &Context, table: &mut Table, copy: Constraint, keeps_comment: bool) -> Result<()> {
+    constraint::require_free_name(table, &copy.name)?;
+    let comment = copy.comment.filter(|_| keeps_comment);
+    table.constraints.push(Constraint { oid: cx.txn.next_oid()?, comment, validated: true, ..copy });
+    Ok(())
+}
+
+/// Builds an index like that of another table, with its constraint, and returns its oid.
+pub(super) fn copy_index(
+    cx: &mut Context,
+    (model, original): (&Table, &Index),
+    table: &mut Table,
+    keeps_comments: bool,
+) -> Result<Oid> {
+    let (mut copy, key) = (index::rebind(cx, model, original, table)?, model.constraint_of(original.oid));
+    let index = cx.txn.next_oid()?;
+    (copy.oid, copy.storage) = (index, cx.txn.create_storage()?);
+    copy.comment = copy.comment.filter(|_| keeps_comments);
+    let (suffix, kind) = match key.map(|key| &key.kind) {
+        Some(ConstraintKind::PrimaryKey { .. }) => {
+            constraint::require_no_primary_key(table)?;
+            ("pkey", Some(ConstraintKind::PrimaryKey { index }))
+        }
+        Some(ConstraintKind::Exclusion { .. }) => ("excl", Some(ConstraintKind::Exclusion { index })),
+        Some(_) => ("key", Some(ConstraintKind::Unique { index })),
+        None => ("idx", None),
+    };
+    let name = index::attach(cx, table, copy, None, suffix)?.name.clone();
+    if let Some((key, kind)) = key.zip(kind) {
+        push_copy(cx, table, Constraint { name, kind, ..key.clone() }, keeps_comments)?;
+    }
+    Ok(index)
 }
 
 /// Returns the number of rows, if the query was run.

@@ -52,6 +52,16 @@ impl Item {
         Self { object, part: Part::Column(id) }
     }
 
+    /// An index, constraint or trigger of a table.
+    pub fn part_of(table: &Table, oid: Oid) -> Self {
+        let part = match table.index(oid) {
+            Some(_) => Part::Index(oid),
+            None if table.constraints.iter().any(|it| it.oid == oid) => Part::Constraint(oid),
+            None => Part::Member(oid),
+        };
+        Self { object: table.oid, part }
+    }
+
     /// The object or index with an oid.
     pub fn of(schema: &Schema, oid: Oid) -> Self {
         match schema.relation(oid) {
@@ -68,6 +78,7 @@ impl Item {
             (_, Object::Function(it)) => format!("function {}", name(Type::REGPROCEDURE, it.oid)?),
             (_, Object::Extension(it)) => format!("extension {}", it.name),
             (_, Object::Statistics(it)) => format!("statistics object {}", it.name),
+            (_, Object::Collation(it)) => format!("collation {}", name(Type::REGCOLLATION, it.oid)?),
             (Some(relation), _) => format!("{} {}", noun(kind_of(relation)), name(Type::REGCLASS, self.object)?),
             (_, Object::Enum(_) | Object::Domain(_)) => format!("type {}", name(Type::REGTYPE, self.object)?),
             _ => format!("schema {}", quote_ident(&object.header().name)),
@@ -96,7 +107,10 @@ impl<'a> Graph<'a> {
             let whole = Item::whole(object.header().oid);
             graph.add(whole, false, [Item::whole(object.header().namespace)]);
             match object {
-                Object::Table(table) => graph.add_table(table),
+                Object::Table(table) => {
+                    graph.add_table(table);
+                    graph.add_partitioning(table);
+                }
                 Object::View(view) => {
                     graph.add_query(whole, view);
                     view.columns.iter().for_each(|column| graph.add_type(whole, column));
@@ -125,7 +139,11 @@ impl<'a> Graph<'a> {
                 Object::Sequence(sequence) => {
                     graph.add(whole, true, sequence.owned_by.map(|(table, id)| Item::column(table, id)))
                 }
-                Object::Namespace(_) | Object::Enum(_) | Object::Regions(_) | Object::Extension(_) => {}
+                Object::Namespace(_)
+                | Object::Enum(_)
+                | Object::Regions(_)
+                | Object::Extension(_)
+                | Object::Collation(_) => {}
             }
             graph.add_members(object);
         }
@@ -153,6 +171,29 @@ impl<'a> Graph<'a> {
 
     fn add_type(&mut self, dependent: Item, column: &Column) {
         self.add(dependent, false, definition_of(self.schema, column.declared().named()).map(Item::whole));
+        self.add(dependent, false, column.collation.object().map(Item::whole));
+    }
+
+    fn add_partitioning(&mut self, table: &Table) {
+        let whole = Item::whole(table.oid);
+        if let Some(it) = &table.partitioning {
+            it.expressions().for_each(|expression| self.add_objects(whole, &expression.objects));
+            self.add(whole, false, it.keys.iter().filter_map(|key| key.collation.object()).map(Item::whole));
+        }
+        let Some((of, parent)) = table.partition_of.as_ref().and_then(|of| Some((of, self.schema.table(of.parent)?)))
+        else {
+            return;
+        };
+        self.add(whole, true, [Item::whole(parent.oid)]);
+        for column in &parent.columns {
+            // A statement may be about to give the partition this column.
+            let own = table.find_column(&column.name).map(|at| Item::column(table.oid, table.columns[at].id));
+            own.into_iter().for_each(|own| self.add(own, true, [Item::column(parent.oid, column.id)]));
+        }
+        for &(own, of_parent) in &of.inherited {
+            let parts = [own].into_iter().chain(table.constraint_of(own).map(|it| it.oid));
+            parts.for_each(|own| self.add(Item::part_of(table, own), true, [Item::part_of(parent, of_parent)]));
+        }
     }
 
     fn add_table(&mut self, table: &Table) {
@@ -178,6 +219,16 @@ impl<'a> Graph<'a> {
             }
             index.expressions().for_each(|expression| self.add_objects(dependent, &expression.objects));
             self.add(dependent, false, self.schema.extensions_of(index).map(Item::whole));
+            self.add(
+                constraint.unwrap_or(dependent),
+                false,
+                index
+                    .keys
+                    .iter()
+                    .filter(|key| key.names_collation)
+                    .filter_map(|key| key.collation.object())
+                    .map(Item::whole),
+            );
         }
         for constraint in &table.constraints {
             let dependent = item(Part::Constraint(constraint.oid));
@@ -190,6 +241,8 @@ impl<'a> Graph<'a> {
                     self.add(dependent, true, key.columns.iter().copied().map(own));
                     self.add(dependent, false, key.parent_columns.iter().map(|id| Item::column(key.parent, *id)));
                     self.add_objects(dependent, &[key.parent_index]);
+                    let partitions = self.schema.with_partitions(key.parent).into_iter().skip(1);
+                    self.add(dependent, false, partitions.map(|it| Item::whole(it.oid)));
                 }
                 ConstraintKind::PrimaryKey { .. }
                 | ConstraintKind::Unique { .. }

@@ -8,7 +8,7 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, SqlState, error};
 
 use super::dependency::{Edge, Graph, Item, Part};
-use super::{locality, lookup, noun, region_schema, save, sequence};
+use super::{locality, lookup, noun, partitioning, region_schema, save, sequence};
 use crate::access::{self, Privileges, Use};
 use crate::context::Context;
 use crate::schema::{ColumnDefault, Object, Oid, Relation, Table};
@@ -25,6 +25,9 @@ pub(super) fn drop_named(
 ) -> Result<()> {
     let mut targets = Vec::new();
     for name in names {
+        if kind == ObjectKind::Table {
+            partitioning::lock_parent_of(cx, name)?;
+        }
         let opened = lookup::open_if(cx, kind, name, LockMode::AccessExclusive, super::rights::require_removal)
             .map_err(|error| match (error.state, kind) {
                 (SqlState::UNDEFINED_TABLE, ObjectKind::Index) => {
@@ -47,7 +50,8 @@ pub(super) fn drop_named(
 /// The index of a constraint and the sequence of an identity column cannot be dropped on their own.
 fn require_independent(cx: &Context, oid: Oid) -> Result<()> {
     let owner = match cx.schema.relation(oid) {
-        Some(Relation::Index(table, _)) => {
+        Some(Relation::Index(table, index)) => {
+            partitioning::require_own(cx, oid, &index.name)?;
             table.constraint_of(oid).map(|it| Item { object: table.oid, part: Part::Constraint(it.oid) })
         }
         Some(Relation::Sequence(it)) if sequence::is_identity(&cx.schema, it) => {
@@ -95,7 +99,9 @@ pub(super) fn drop_quietly(cx: &mut Context, target: Item) -> Result<()> {
 fn lock_closure(cx: &mut Context, targets: &[Item]) -> Result<(BTreeSet<Item>, Vec<Edge>)> {
     lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let closure = Graph::new(&cx.schema).closure(targets);
-        let oids = closure.0.iter().map(|item| item.object).collect();
+        let wholes = closure.0.iter().filter(|item| item.part == Part::Whole);
+        let ancestors = wholes.flat_map(|item| cx.schema.with_ancestors(item.object).skip(1)).map(|it| it.oid);
+        let oids = BTreeSet::from_iter(ancestors).into_iter().chain(closure.0.iter().map(|item| item.object)).collect();
         Ok((closure, oids))
     })
 }
@@ -124,6 +130,9 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
         (Some(mut object), Part::Member(oid)) => {
             object.triggers_mut().into_iter().for_each(|all| all.retain(|it| it.oid != oid));
             object.policies_mut().into_iter().for_each(|all| all.retain(|it| it.oid != oid));
+            if let Object::Table(table) = &mut object {
+                forget_inherited(Arc::make_mut(table), oid);
+            }
             return save(cx, object);
         }
         (Some(Object::Composite(mut it)), Part::Column(id)) => {
@@ -139,6 +148,7 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
     };
     if let Part::Column(id) = item.part {
         locality::require_other_column(&table, id)?;
+        partitioning::require_other_column(&table, id)?;
     }
     table.columns.retain(|column| item.part != Part::Column(column.id));
     table.constraints.retain(|constraint| item.part != Part::Constraint(constraint.oid));
@@ -148,7 +158,14 @@ fn remove(cx: &mut Context, item: Item) -> Result<()> {
     for index in table.indexes.extract_if(.., |index| item.part == Part::Index(index.oid)) {
         cx.txn.drop_storage(index.storage)?;
     }
+    if let Part::Index(oid) | Part::Constraint(oid) = item.part {
+        forget_inherited(&mut table, oid);
+    }
     save(cx, table)
+}
+
+fn forget_inherited(table: &mut Table, part: Oid) {
+    table.partition_of.iter_mut().for_each(|it| it.inherited.retain(|(own, _)| *own != part));
 }
 
 pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool, cascade: bool) -> Result<()> {
@@ -156,13 +173,20 @@ pub(super) fn truncate(cx: &mut Context, names: &[Name], restart_identity: bool,
     for name in names {
         let oid = lookup::open_with(cx, name, LockMode::AccessExclusive, Privileges::TRUNCATE)?;
         lookup::require_kind(&cx.schema, oid, ObjectKind::Table)?;
-        if !named.contains(&oid) {
-            named.push(oid);
+        if name.is_only && lookup::table(cx, oid)?.is_partitioned() {
+            return Err(error!(WRONG_OBJECT_TYPE, "cannot truncate only a partitioned table"));
+        }
+        for oid in [oid].into_iter().chain(partitioning::lock_tree(cx, oid, LockMode::AccessExclusive)?) {
+            if !named.contains(&oid) {
+                named.push(oid);
+            }
         }
     }
     let all = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
         let all = with_children(cx, named.clone(), cascade)?;
-        all.iter().try_for_each(|oid| access::require(cx, *oid, Privileges::TRUNCATE))?;
+        // The privilege on a partitioned table covers its partitions.
+        let is_top = |oid: &&Oid| cx.schema.table(**oid).and_then(|it| it.parent()).is_none_or(|it| !all.contains(&it));
+        all.iter().filter(is_top).try_for_each(|oid| access::require(cx, *oid, Privileges::TRUNCATE))?;
         Ok((all.clone(), all))
     })?;
     fire_for_truncate(cx, &all, Timing::Before)?;
@@ -206,7 +230,7 @@ fn fire_for_truncate(cx: &mut Context, tables: &[Oid], timing: Timing) -> Result
 fn with_children(cx: &Context, mut tables: Vec<Oid>, cascade: bool) -> Result<Vec<Oid>> {
     let mut next = 0;
     while let Some(parent) = tables.get(next).and_then(|oid| cx.schema.table(*oid)) {
-        for (child, ..) in cx.schema.references_to(parent.oid) {
+        for (child, ..) in cx.schema.references_to_rows(parent.oid) {
             if tables.contains(&child.oid) {
                 continue;
             }

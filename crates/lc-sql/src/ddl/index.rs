@@ -5,7 +5,7 @@ use lc_sql_syntax::parse_expr;
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Collation, Environment, Result, Terms, Type, TypeKind, bail, error};
 
-use super::{collation, lookup, names, options, save, text, without_position};
+use super::{collation, lookup, names, options, partitioning, save, text, without_position};
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::operator_class::{CLASSES, Class};
@@ -16,13 +16,15 @@ pub(super) const COLUMNS_MAX: usize = 32;
 
 pub(super) fn create(cx: &mut Context, create: &CreateIndex) -> Result<()> {
     let mut table = lookup::open_for_index(cx, &create.table)?;
+    let before = table.clone();
     let mut index = define(cx, &table, create)?;
     if !claim_name(cx, &table, create)? {
         return Ok(());
     }
     (index.oid, index.storage) = (cx.txn.next_oid()?, cx.txn.create_storage()?);
     attach(cx, &mut table, index, create.name.as_deref(), "idx")?;
-    save(cx, table)
+    save(cx, table)?;
+    if create.table.is_only { Ok(()) } else { partitioning::propagate(cx, &before) }
 }
 
 /// False if the index exists, and the statement has `IF NOT EXISTS`.
@@ -178,13 +180,16 @@ fn ordered(
     if let Some(named) = named.filter(|named| *named != key.collation && Collation::applies_to(key.ty)) {
         (key.collation, key.names_collation) = (named, true);
     }
+    if !key.collation.is_deterministic() && key.class.as_ref().is_some_and(|class| class.ends_with("_pattern_ops")) {
+        bail!(FEATURE_NOT_SUPPORTED, "nondeterministic collations are not supported for this operator class");
+    }
     if Collation::orders(key.ty) && !key.class.as_ref().is_some_and(|class| class.ends_with("_pattern_ops")) {
         key.order = key.collation.or(Collation::of_type(key.ty)).or(cx.session.settings.collation).for_order();
     }
     Ok(key)
 }
 
-fn key(cx: &mut Context, table: &Table, method: Method, element: &IndexElement) -> Result<IndexKey> {
+pub(super) fn key(cx: &mut Context, table: &Table, method: Method, element: &IndexElement) -> Result<IndexKey> {
     let (descending, nulls_first) = (element.descending, element.nulls_first);
     let key = IndexKey { descending, nulls_first, ..plain_key(cx, table, &element.expr)? };
     let named = collation::written(cx, element.collation.as_ref(), key.ty).map_err(without_position)?;

@@ -46,8 +46,10 @@ pub(super) fn lock_with_relatives(cx: &mut Context, tables: &[Oid]) -> Result<()
     lookup::with_locks(cx, LockMode::Exclusive, |cx| {
         let mut all = tables.to_vec();
         for table in tables.iter().filter_map(|oid| cx.schema.table(*oid)) {
-            all.extend(table.foreign_keys().map(|(_, key)| key.parent));
-            all.extend(cx.schema.references_to(table.oid).map(|(child, ..)| child.oid));
+            all.extend(
+                table.foreign_keys().flat_map(|(_, key)| cx.schema.with_partitions(key.parent)).map(|it| it.oid),
+            );
+            all.extend(cx.schema.references_to_rows(table.oid).map(|(child, ..)| child.oid));
         }
         Ok(((), all))
     })

@@ -54,12 +54,13 @@ fn lock_in_partitions(cx: &Context, oids: &[Oid], mode: LockMode) -> Result<()> 
 }
 
 /// The partitions in which a lock can conflict with others. A sequence is locked in its user's home partition, and a
-/// parent table in that of its new child.
+/// parent table in that of its new child. A change of a partitioned table must reach the readers of any of its leaves.
 pub(super) fn lock_partitions(schema: &Schema, oid: Oid, mode: LockMode) -> Partitions {
     let others = match (schema.object(oid), schema.regions()) {
         _ if mode < LockMode::ShareUpdateExclusive => Partitions::NONE,
+        (Some(Object::Table(table)), Some(regions)) if table.is_partitioned() => regions.partitions(),
         (Some(Object::Table(table)), _) => {
-            let children = schema.references_to(oid).filter(|_| mode.conflicts_with(LockMode::RowShare));
+            let children = schema.references_to_rows(oid).filter(|_| mode.conflicts_with(LockMode::RowShare));
             children.fold(table.partitions, |all, (child, ..)| all | child.partitions)
         }
         (Some(Object::Sequence(_)), Some(regions)) => regions.partitions(),
@@ -159,7 +160,7 @@ pub(crate) fn find_relation<'a>(cx: &'a Context, name: &Name) -> Result<Relation
     found.ok_or_else(|| missing(cx, SqlState::UNDEFINED_TABLE, "relation", name))
 }
 
-/// Finds a namespace, a type, an extension or statistics, or for the other kinds any relation.
+/// Finds a namespace, a type, an extension, statistics or a collation, or for the other kinds any relation.
 pub(super) fn find(cx: &Context, kind: ObjectKind, name: &Name) -> Result<Oid> {
     check_database(cx, name)?;
     match kind {
@@ -178,6 +179,9 @@ pub(super) fn find(cx: &Context, kind: ObjectKind, name: &Name) -> Result<Oid> {
             .extension(&name.name)
             .map(|it| it.oid)
             .ok_or_else(|| missing(cx, SqlState::UNDEFINED_OBJECT, "extension", name)),
+        ObjectKind::Collation => crate::bind::find_collation(cx, name)?.object().ok_or_else(|| {
+            error!(INSUFFICIENT_PRIVILEGE, "permission denied: \"{}\" is a system collation", name.name)
+        }),
         ObjectKind::Statistics => {
             let within = |namespace| {
                 cx.schema
@@ -240,7 +244,10 @@ pub(super) fn open_table(cx: &mut Context, name: &Name, mode: LockMode) -> Resul
 /// Locks a table for a new index. That mode admits other such statements, so they take turns on the descriptor.
 pub(super) fn open_for_index(cx: &mut Context, name: &Name) -> Result<Table> {
     let oid = open(cx, ObjectKind::Table, name, LockMode::Share)?;
-    cx.txn.lock(LockName::key(StorageId::SCHEMA, &oid.to_be_bytes()), LockMode::Exclusive, LockWait::Wait)?;
+    let partitions = if name.is_only { Vec::new() } else { super::partitioning::lock_tree(cx, oid, LockMode::Share)? };
+    for oid in [oid].into_iter().chain(partitions) {
+        cx.txn.lock(LockName::key(StorageId::SCHEMA, &oid.to_be_bytes()), LockMode::Exclusive, LockWait::Wait)?;
+    }
     refresh(cx)?;
     open_table(cx, name, LockMode::Share)
 }
@@ -274,7 +281,10 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
                 bail!(WRONG_OBJECT_TYPE, "cannot lock relation \"{}\"", name.name);
             }
             access::require(cx, relation.oid(), privileges)?;
-            let oids = Vec::from_iter(super::view::with_sources(&cx.schema, relation.oid()));
+            let mut oids = Vec::from_iter(super::view::with_sources(&cx.schema, relation.oid()));
+            oids.retain(|oid| *oid == relation.oid() || !name.is_only || matches!(relation, Relation::View(_)));
+            // Writers lock a parent before its partitions, which may be older.
+            oids.sort_by_key(|oid| cx.schema.with_ancestors(*oid).count().max(1));
             for oid in oids.iter().filter(|_| nowait) {
                 for partition in lock_partitions(&cx.schema, *oid, mode).iter() {
                     if !cx.txn.lock_in(partition, LockName::Object(*oid), mode, LockWait::NoWait)? {
@@ -296,7 +306,10 @@ pub(crate) fn vacuum(cx: &mut Context, tables: &[(Name, Vec<String>)]) -> Result
     for (name, columns) in tables.iter().filter(|(name, _)| !names_system_relation(name)) {
         if let Relation::Table(table) = find_relation(cx, name)? {
             columns.iter().try_for_each(|column| find_column(&table.name, &table.columns, column).map(drop))?;
-            cx.session.database.statistics.forget(Some(table));
+            cx.schema
+                .with_partitions(table.oid)
+                .into_iter()
+                .for_each(|it| cx.session.database.statistics.forget(Some(it)));
         }
     }
     Ok(())

@@ -30,7 +30,8 @@ pub(crate) fn distrust(cx: &mut Context, losses: &[(Partition, u32)]) -> Result<
     for oid in tables {
         let Some(mut table) = cx.schema.table(oid).map(|table| Table::clone(table)) else { continue };
         let own = table.constraints.iter().filter(|it| it.validated && it.index().is_none());
-        let referring = cx.schema.references_to(oid).map(|(_, constraint, _)| constraint).filter(|it| it.validated);
+        let referring =
+            cx.schema.references_to_rows(oid).map(|(_, constraint, _)| constraint).filter(|it| it.validated);
         regions.unchecked.extend(own.chain(referring).map(|constraint| constraint.oid));
         regions.unchecked.push(oid);
         table.indexes.iter_mut().try_for_each(|index| invalidate(cx.txn, index))?;

@@ -5,7 +5,7 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Error, Result, error};
 
 use super::dependency::{Item, Part};
-use super::{drop, lookup, noun, save};
+use super::{drop, lookup, noun, partitioning, save};
 use crate::context::Context;
 use crate::schema::{Object, Oid};
 
@@ -38,8 +38,10 @@ pub(super) fn change(object: &mut Object, oid: Oid, change: impl Fn(&mut String,
 
 fn open(cx: &mut Context, kind: ObjectKind, table: &Name, name: &str) -> Result<(Object, Oid)> {
     let oid = lookup::open(cx, ObjectKind::Table, table, LockMode::AccessExclusive)?;
+    partitioning::lock_tree(cx, oid, LockMode::AccessExclusive)?;
     let object = lookup::object(cx, oid)?;
-    find(&object, kind, name).map(|oid| (object, oid))
+    let member = find(&object, kind, name)?;
+    partitioning::require_own(cx, member, name).map(|()| (object, member))
 }
 
 pub(super) fn rename(cx: &mut Context, kind: ObjectKind, table: &Name, from: &str, to: &str) -> Result<()> {
@@ -47,8 +49,10 @@ pub(super) fn rename(cx: &mut Context, kind: ObjectKind, table: &Name, from: &st
     if find(&object, kind, to).is_ok_and(|other| other != oid) {
         return Err(duplicate(kind, to, &table.name));
     }
+    let before = cx.schema.table(object.header().oid).cloned();
     change(&mut object, oid, |name, _| to.clone_into(name));
-    save(cx, object)
+    save(cx, object)?;
+    before.iter().try_for_each(|before| partitioning::propagate(cx, before))
 }
 
 pub(super) fn drop_named(cx: &mut Context, kind: ObjectKind, table: &Name, name: &str, if_exists: bool) -> Result<()> {

@@ -40,6 +40,11 @@ fn require_free(schema: &Schema, kind: ObjectKind, namespace: Oid, name: &str) -
             bail!(DUPLICATE_OBJECT, "statistics object \"{name}\" already exists");
         }
         return Ok(());
+    } else if kind == ObjectKind::Collation {
+        if schema.collation_in(namespace, name).is_some() {
+            bail!(DUPLICATE_OBJECT, "collation \"{name}\" already exists");
+        }
+        return Ok(());
     } else if kind != ObjectKind::Type && relation.is_some() {
         bail!(DUPLICATE_TABLE, "relation \"{name}\" already exists");
     }

@@ -44,7 +44,10 @@ pub(crate) fn should_repair_online(cx: &mut Context, oid: Oid) -> Result<bool> {
     let Ok((table, at)) = find(cx, oid) else { return Ok(false) };
     let is_unusable = table.indexes[at].is_ready() && !rules(cx, &table)?.indexes[at].is_usable;
     // Children that check an invalid index by scanning lock no key, so they must be kept out.
-    let is_referenced = cx.schema.references_to(table.oid).any(|(_, _, key)| key.parent_index == oid);
+    let is_referenced = cx
+        .schema
+        .references_to_rows(table.oid)
+        .any(|(_, _, key)| cx.schema.part_in(&table, (key.parent, key.parent_index)) == Some(oid));
     let is_large = row_count(cx.txn, table.storage, table.partitions)? >= ONLINE_REPAIR_ROWS;
     Ok(is_possible(cx, &table)? && is_large && !is_referenced && is_unusable)
 }
@@ -62,7 +65,13 @@ pub(crate) fn unfinished_copies(cx: &mut Context, oid: Oid) -> Result<Vec<Oid>> 
 pub(crate) fn begin(cx: &mut Context, create: &CreateIndex) -> Result<Begun> {
     lookup::refresh(cx)?;
     let table = lookup::open_table(cx, &create.table, MODE)?;
-    if !is_possible(cx, &table)? {
+    if table.is_partitioned() {
+        return Err(error!(
+            FEATURE_NOT_SUPPORTED,
+            "cannot create index on partitioned table \"{}\" concurrently", table.name
+        )
+        .with_hint("Create it ON ONLY the table, build one on each partition, and attach those."));
+    } else if !is_possible(cx, &table)? {
         return Ok(Begun::Offline);
     }
     let index = index::define(cx, &table, create)?;
@@ -123,18 +132,21 @@ pub(crate) fn select(cx: &mut Context, scope: ReindexScope, name: &Name) -> Resu
         }
         _ => return Ok(None),
     };
-    let mut indexes = Vec::new();
-    for table in tables.iter().filter(|table| !table.indexes.is_empty()) {
-        if !is_possible(cx, table)? {
-            return Ok(None);
+    let (mut indexes, schema) = (Vec::new(), cx.schema.clone());
+    for named in &tables {
+        let mut all = schema.with_partitions(named.oid);
+        all.truncate(if matches!(scope, ReindexScope::Index | ReindexScope::Table) { usize::MAX } else { 1 });
+        for table in all.into_iter().filter(|table| !table.indexes.is_empty() && !table.is_partitioned()) {
+            if !is_possible(cx, table)? {
+                return Ok(None);
+            }
+            let is_wanted = |it: &&Index| {
+                only.map_or(it.is_ready() && it.exclusion.is_empty(), |oid| {
+                    schema.part_in(table, (named.oid, oid)) == Some(it.oid)
+                })
+            };
+            indexes.extend(table.indexes.iter().filter(is_wanted).map(|it| it.oid));
         }
-        indexes.extend(
-            table
-                .indexes
-                .iter()
-                .filter(|it| only.map_or(it.is_ready() && it.exclusion.is_empty(), |oid| oid == it.oid))
-                .map(|it| it.oid),
-        );
     }
     Ok(Some(indexes).filter(|all| !all.is_empty()))
 }

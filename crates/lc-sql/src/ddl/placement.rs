@@ -13,7 +13,10 @@ pub(super) fn check_definitions(schema: &Schema) -> Result<()> {
     for table in schema.tables() {
         check_unique_keys(regions, table)?;
         for (constraint, key) in table.foreign_keys() {
-            let Some(parent) = schema.table(key.parent) else { continue };
+            let Some(parent) = schema.table(key.parent).filter(|it| !it.is_partitioned() && !table.is_partitioned())
+            else {
+                continue;
+            };
             if !pairs(table, parent).any(|(child, parent)| regions.is_within(child, parent)) {
                 let (name, rule) =
                     (&constraint.name, "a restricted row can be referenced only from within its placement");
@@ -55,10 +58,11 @@ pub(super) fn check_references(cx: &mut Context, moved: &[Oid]) -> Result<()> {
     let Some(regions) = schema.regions() else { return Ok(()) };
     for child in schema.tables() {
         for (constraint, key) in child.foreign_keys() {
-            if let Some(parent) = schema.table(key.parent)
-                && (moved.contains(&child.oid) || moved.contains(&parent.oid))
-                && pairs(child, parent).any(|(child, parent)| !regions.is_within(child, parent))
-            {
+            let is_affected = |parent: &&std::sync::Arc<Table>| {
+                (moved.contains(&child.oid) || moved.contains(&parent.oid))
+                    && pairs(child, parent).any(|(child, parent)| !regions.is_within(child, parent))
+            };
+            if schema.with_partitions(key.parent).iter().any(is_affected) {
                 validate_constraint(cx, child, constraint)?;
             }
         }

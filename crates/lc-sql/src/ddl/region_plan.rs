@@ -288,7 +288,7 @@ impl RegionPlan {
         let Some(partition) = cluster(cx)?.add_partition(unused, plan)? else {
             bail!(
                 PROGRAM_LIMIT_EXCEEDED,
-                "the database has no partition left for another region or zone configuration"
+                "the database has no replication group left for another region or zone configuration"
             );
         };
         self.steps.extend([(partition, PlanPart::Home), (partition, PlanPart::Survival)]);

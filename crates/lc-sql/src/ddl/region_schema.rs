@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::{Name, ObjectKind};
 use lc_sql_txn::LockMode;
-use lc_sql_types::{EnumLabel, Error, Result, Type, bail, error};
+use lc_sql_types::{EnumLabel, Error, Result, Type, Value, bail, error};
 
 use super::{enum_type, locality, lookup, names, namespace, placement, rename, save};
 use crate::context::Context;
@@ -83,7 +83,17 @@ fn require_unused(cx: &mut Context, ty: Type, Region { name, partition }: &Regio
     lookup::with_locks(cx, LockMode::Exclusive, |cx| {
         Ok(((), cx.schema.tables().filter(has_type).map(|table| table.oid).collect()))
     })?;
-    for table in cx.schema.clone().tables() {
+    let schema = cx.schema.clone();
+    let has_bound = |table: &Table| {
+        let keys = table
+            .parent()
+            .and_then(|parent| schema.table(parent)?.partitioning.as_ref())
+            .map_or(&[][..], |it| &it.keys);
+        let is_label =
+            |(key, value): (usize, &mut Value)| keys[key].ty == ty && *value == Value::from(i64::from(partition.0));
+        table.partition_of.clone().is_some_and(|mut it| it.bound.values_mut().into_iter().any(is_label))
+    };
+    for table in schema.tables() {
         let is_named = match &table.locality {
             Locality::Region(region) => region == name,
             Locality::Zone(zone) => zone.regions.iter().flatten().chain([&zone.home]).any(|region| region == name),
@@ -91,6 +101,7 @@ fn require_unused(cx: &mut Context, ty: Type, Region { name, partition }: &Regio
         };
         let why = match is_named {
             true => "is placed there",
+            false if has_bound(table) => "has it in its bounds",
             false if has_type(&table) && has_label(cx, table, ty, *partition)? => "has rows with it",
             false => continue,
         };

@@ -26,7 +26,8 @@ pub(super) fn reindex(cx: &mut Context, scope: ReindexScope, name: &Name) -> Res
             if table.indexes.is_empty() {
                 cx.session.notice(error!(SUCCESSFUL_COMPLETION, "table \"{}\" has no indexes to reindex", table.name));
             }
-            rebuild(cx, table.oid, Index::is_ready)
+            let partitions = super::partitioning::lock_tree(cx, table.oid, LockMode::Exclusive)?;
+            [table.oid].into_iter().chain(partitions).try_for_each(|oid| rebuild(cx, oid, Index::is_ready))
         }
         ReindexScope::Schema if lookup::SYSTEM_NAMESPACES.contains(&&*name.name) => Ok(()),
         ReindexScope::Schema => {
@@ -67,14 +68,24 @@ fn rebuild_tables(cx: &mut Context, is_wanted: impl Fn(&Context, &Table) -> bool
 }
 
 fn rebuild_one(cx: &mut Context, index: Oid) -> Result<()> {
-    rebuild(cx, lookup::object(cx, index)?.header().oid, |it| it.oid == index)
+    let table = lookup::object(cx, index)?.header().oid;
+    for oid in [table].into_iter().chain(super::partitioning::lock_tree(cx, table, LockMode::Exclusive)?) {
+        let own = cx.schema.part_in(&lookup::table(cx, oid)?, (table, index));
+        rebuild(cx, oid, |it| Some(it.oid) == own)?;
+    }
+    Ok(())
 }
 
 /// Rebuilds some indexes of a locked table.
 fn rebuild(cx: &mut Context, oid: Oid, is_wanted: impl Fn(&Index) -> bool) -> Result<()> {
     let mut table = lookup::table(cx, oid)?;
-    let is_referenced = |(_, _, key): (_, _, &ForeignKey)| table.index(key.parent_index).is_some_and(&is_wanted);
-    if cx.schema.regions().is_some() && cx.schema.references_to(oid).any(is_referenced) {
+    let is_referenced = |(_, _, key): (_, _, &ForeignKey)| {
+        cx.schema
+            .part_in(&table, (key.parent, key.parent_index))
+            .and_then(|oid| table.index(oid))
+            .is_some_and(&is_wanted)
+    };
+    if cx.schema.regions().is_some() && cx.schema.references_to_rows(oid).any(is_referenced) {
         locality::lock_with_relatives(cx, &[oid])?;
     }
     lookup::require_no_deferred_checks(cx, "REINDEX", oid)?;

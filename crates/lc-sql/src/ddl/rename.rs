@@ -38,6 +38,7 @@ fn kind(object: &Object) -> ObjectKind {
     match object {
         Object::Enum(_) | Object::Domain(_) | Object::Extension(_) => ObjectKind::Type,
         Object::Statistics(_) => ObjectKind::Statistics,
+        Object::Collation(_) => ObjectKind::Collation,
         _ => ObjectKind::Table,
     }
 }

@@ -55,6 +55,7 @@ impl Restore {
                     positions.get(&old.storage).into_iter().try_for_each(|it| cx.txn.set_sequence(new.storage, *it))?
                 }
                 (Object::Table(old), Object::Table(new)) => {
+                    renumbering.change_bound(&self.old, &cx.schema, old, Arc::make_mut(new));
                     place(cx, Arc::make_mut(new))?;
                     tables.push((&**old, Table::clone(new)));
                 }

@@ -21,6 +21,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
         let declared = column::lock_type(cx, ty).map_err(without_position)?;
         let (column, target) = (&old.columns[at], (declared.ty, declared.typmod));
         locality::require_other_column(old, column.id)?;
+        super::partitioning::require_other_column(old, column.id)?;
         column::require_storable(name, target.0)?;
         conversions.extend(conversion(cx, old, column, target, using.as_ref())?.map(|value| (at, value)));
         if changed.contains(&column.id) {
@@ -116,12 +117,12 @@ fn conversion(
         bail!(INVALID_COLUMN_DEFINITION, "cannot specify USING when altering type of generated column");
     }
     let expr = using.unwrap_or(&itself);
-    RowExpr::bind(cx, expr, Some(table), Clause::Using, Some(target))?;
+    let bound = RowExpr::bind(cx, expr, Some(table), Clause::Using, Some(target))?;
     let is_plain = match &expr.kind {
         ExprKind::Cast { operand, ty } => **operand == itself && resolve_type(cx, ty)? == target,
         _ => *expr == itself,
     };
-    Ok((!is_plain || !keeps_values(column, target)).then(|| expr.to_string()))
+    (!is_plain || !keeps_values(column, target)).then(|| text::qualified(cx, expr, &bound)).transpose()
 }
 
 fn keeps_values(column: &Column, (ty, typmod): (Type, i32)) -> bool {

@@ -19,6 +19,7 @@ pub(super) fn require_ownership(cx: &Context, oid: Oid) -> Result<()> {
         (None, Object::Function(it)) => (it.noun(), it.name.as_str()),
         (None, Object::Extension(it)) => ("extension", it.name.as_str()),
         (None, Object::Statistics(it)) => ("statistics object", it.name.as_str()),
+        (None, Object::Collation(it)) => ("collation", it.name.as_str()),
         (None, other) => ("type", other.header().name.as_str()),
     };
     bail!(INSUFFICIENT_PRIVILEGE, "must be owner of {kind} {name}")

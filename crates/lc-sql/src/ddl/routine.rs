@@ -97,6 +97,7 @@ fn new(header: Header, parameters: Vec<Parameter>, result: Declared, body: Body)
         body,
         volatility: Volatility::Volatile,
         is_strict: false,
+        has_immutable_body: false,
         is_definer: false,
         is_public: true,
         settings: Vec::new(),
@@ -124,11 +125,11 @@ pub(super) fn create(cx: &mut Context, create: &CreateFunction) -> Result<()> {
             Ok((query.clone(), query.objects))
         })?;
         function.body = Body::Query(query);
-        save(cx, function)?;
     } else if cx.session.settings.get("check_function_bodies")? == "on" {
-        code::check_body(cx, &Arc::new(function))?;
+        code::check_body(cx, &Arc::new(function.clone()))?;
     }
-    Ok(())
+    function.has_immutable_body = code::has_immutable_body(cx, &Arc::new(function.clone()));
+    save(cx, function)
 }
 
 fn check_types(function: &Function) -> Result<()> {

@@ -12,7 +12,7 @@ use lc_sql_types::{EnumLabel, Environment, Error, Fields, Moment, Result, Style,
 
 use super::lookup;
 use super::without_position;
-use crate::bind::{Clause, Dependencies, RowExpr, resolve_declared, resolve_type};
+use crate::bind::{Clause, Dependencies, RowExpr, find_collation, resolve_declared, resolve_type};
 use crate::context::Context;
 use crate::schema::{Body, ColumnDefault, ConstraintKind, Expression, KeySource, Object, Oid, Schema, Table, View};
 pub(super) use crate::system::namespace_name;
@@ -45,6 +45,13 @@ pub(super) fn store(
         parse_expr(&sql).map_err(without_position)?;
         Ok(((Expression { sql, columns, objects: objects.clone() }, bound), objects))
     })
+}
+
+/// The text of an expression that is used once, and that another session may evaluate.
+pub(super) fn qualified(cx: &Context, expr: &Expr, bound: &RowExpr) -> Result<String> {
+    let mut expr = expr.clone();
+    qualify(cx, &cx.schema, Known::Bound(&bound.dependencies), |names| names.expr(&mut expr))?;
+    Ok(expr.to_string())
 }
 
 /// The text of a view's query, which was bound with these dependencies.
@@ -111,9 +118,11 @@ pub(super) fn queries_mut(object: &mut Object) -> Vec<&mut Expression> {
 
 /// The other texts of an object.
 pub(super) fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
+    let mut keys = Vec::new();
     let (columns, constraints, indexes, triggers): (&mut [_], &mut [_], &mut [_], &mut [_]) = match object {
         Object::Table(table) => {
             let table = Arc::make_mut(table);
+            keys.extend(table.partitioning.iter_mut().flat_map(|it| &mut it.keys));
             (&mut table.columns, &mut table.constraints, &mut table.indexes, &mut table.triggers)
         }
         Object::Domain(domain) => {
@@ -138,10 +147,11 @@ pub(super) fn expressions_mut(object: &mut Object) -> Vec<&mut Expression> {
     }
     for index in indexes {
         all.extend(&mut index.predicate);
-        for key in &mut index.keys {
-            if let KeySource::Expression(expression) = &mut key.source {
-                all.push(expression);
-            }
+        keys.extend(&mut index.keys);
+    }
+    for key in keys {
+        if let KeySource::Expression(expression) = &mut key.source {
+            all.push(expression);
         }
     }
     all
@@ -236,7 +246,7 @@ impl Qualifier<'_> {
             if name.name != table.name.name {
                 table.alias.get_or_insert_with(|| Alias { name: table.name.name.clone(), columns: Vec::new() });
             }
-            table.name = name;
+            table.name = Name { is_only: table.name.is_only, ..name };
             self.objects.extend(oid);
         } else if table.name.schema.is_none() {
             let has_table = |namespace: &&str| lookup::is_system_relation(namespace, &table.name.name);
@@ -326,6 +336,11 @@ impl Visitor for Qualifier<'_> {
                 }
             }
             ExprKind::Call(call) => self.call(call),
+            ExprKind::Collate { collation, .. } => {
+                let oid = find_collation(self.cx, collation).ok().and_then(|it| it.object());
+                oid.and_then(|oid| qualified_name(self.new, oid)).into_iter().for_each(|name| **collation = name);
+                self.objects.extend(oid);
+            }
             ExprKind::Column(path) => self.column_prefix(path, 1),
             ExprKind::Star(path) => self.column_prefix(path, 0),
             _ => {}

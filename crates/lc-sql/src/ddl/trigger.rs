@@ -6,7 +6,7 @@ use lc_sql_syntax::ast::{CreateTrigger, Event, Expr, ExprKind, ObjectKind, Routi
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Error, Result, Type, bail};
 
-use super::{lookup, member, rights, routine, save, text};
+use super::{lookup, member, partitioning, rights, routine, save, text};
 use crate::access::{self, Privileges};
 use crate::bind::Clause;
 use crate::context::Context;
@@ -14,6 +14,7 @@ use crate::schema::{Object, Table, Trigger};
 
 pub(super) fn create(cx: &mut Context, create: &CreateTrigger) -> Result<()> {
     let oid = lookup::open_with(cx, &create.table, LockMode::ShareRowExclusive, Privileges::TRIGGER)?;
+    partitioning::lock_tree(cx, oid, LockMode::ShareRowExclusive)?;
     let mut object = lookup::object(cx, oid)?;
     let table = match &object {
         Object::Table(table) if table.oid == oid => Table::clone(table),
@@ -52,8 +53,18 @@ pub(super) fn create(cx: &mut Context, create: &CreateTrigger) -> Result<()> {
     };
     let triggers = object.triggers_mut().ok_or_else(|| Error::internal("a relation has no list of triggers"))?;
     match triggers.binary_search_by(|it| it.name.cmp(&create.name)) {
-        Ok(at) if create.or_replace && triggers[at].deferral.is_none() && create.deferral.is_none() => {
+        Ok(at)
+            if create.or_replace
+                && table.inherited_from(triggers[at].oid).is_none()
+                && triggers[at].deferral.is_none()
+                && create.deferral.is_none() =>
+        {
             rights::require_ownership(cx, oid)?;
+            if table.is_partitioned() && triggers[at].for_each_row && !create.for_each_row {
+                return Err(Error::unsupported(
+                    "replacing a row trigger of a partitioned table by a statement trigger",
+                ));
+            }
             lookup::require_no_deferred_checks(cx, "replace a trigger of", oid)?;
             (trigger.oid, trigger.comment) = (triggers[at].oid, triggers[at].comment.take());
             triggers[at] = trigger;
@@ -61,7 +72,8 @@ pub(super) fn create(cx: &mut Context, create: &CreateTrigger) -> Result<()> {
         Ok(_) => return Err(member::duplicate(ObjectKind::Trigger, &create.name, &table.name)),
         Err(at) => triggers.insert(at, trigger),
     }
-    save(cx, object)
+    save(cx, object)?;
+    partitioning::propagate(cx, &table)
 }
 
 fn check_kind(create: &CreateTrigger, is_view: bool) -> Result<()> {
@@ -145,7 +157,8 @@ pub(super) fn set_mode(
         trigger.mode = mode;
     }
     if let (Object::Table(table), true) = (&mut object, includes_keys) {
-        let has_keys = table.foreign_keys().next().is_some() || cx.schema.references_to(table.oid).next().is_some();
+        let has_keys =
+            table.foreign_keys().next().is_some() || cx.schema.references_to_rows(table.oid).next().is_some();
         let skips = has_keys && matches!(mode, TriggerMode::Disabled | TriggerMode::Replica);
         if skips && !cx.session.owns_database() {
             bail!(INSUFFICIENT_PRIVILEGE, "permission denied to disable the foreign keys of table \"{}\"", table.name);

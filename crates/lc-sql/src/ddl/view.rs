@@ -119,14 +119,17 @@ fn keep_columns(old: &[Column], new: &mut [Column]) -> Result<()> {
     Ok(())
 }
 
-/// A relation and, for a view, all tables and views that it reads.
+/// A relation and all that it reads: the sources of a view, and the partitions of a table.
 pub(crate) fn with_sources(schema: &Schema, relation: Oid) -> BTreeSet<Oid> {
     let (mut found, mut pending) = (BTreeSet::new(), vec![relation]);
     while let Some(oid) = pending.pop() {
-        if found.insert(oid)
-            && let Some(Object::View(view)) = schema.object(oid)
-        {
-            pending.extend(view.sources.iter().map(|source| source.relation));
+        match schema.object(oid) {
+            _ if !found.insert(oid) => {}
+            Some(Object::View(view)) => pending.extend(view.sources.iter().map(|source| source.relation)),
+            Some(Object::Table(it)) if it.is_partitioned() => {
+                pending.extend(schema.partitions_of(oid).map(|it| it.oid))
+            }
+            _ => {}
         }
     }
     found

@@ -155,6 +155,19 @@ impl Machine<'_, '_> {
             (Op::RowVersion { storage, is_latest }, [Value::Int(id)]) => {
                 crate::table::row_version(self.cx.txn, self.snapshot, (*storage, id.cast_unsigned()), *is_latest)?
             }
+            (Op::RowVersion { is_latest, .. }, [Value::Int(id), Value::Int(leaf)]) => {
+                match self.cx.schema.table(*leaf as u32) {
+                    Some(leaf) => crate::table::row_version(
+                        self.cx.txn,
+                        self.snapshot,
+                        (leaf.storage, id.cast_unsigned()),
+                        *is_latest,
+                    )?,
+                    None => Value::Null,
+                }
+            }
+            (Op::Leaf(router), args) => router.leaf_oid(self.cx, args)?,
+            (Op::MayMatch(pruning), args) => pruning.may_match(&Vec::from_iter(args.iter().map(Some))).into(),
             (Op::Conform { declared, explicit }, [value]) => conform(self.cx, mem::take(value), *declared, *explicit)?,
             (Op::Cast { cast, .. }, [value]) => cast.apply(mem::take(value), self.cx)?,
             (Op::SourceBound { cast, is_upper }, [limit]) => cast.source_bound(limit, *is_upper, self.cx)?,

@@ -53,6 +53,9 @@ impl Footprint {
                 }
             }
         }
+        if program.prunes && footprint.first.is_empty() {
+            footprint.first = Partitions::MAIN;
+        }
         Ok(footprint)
     }
 
@@ -65,10 +68,9 @@ impl Machine<'_, '_> {
     /// The partitions whose region passes the scan's conditions. With `is_early`, other rows are not known yet.
     pub fn scanned_partitions(&mut self, scan: &Scan, is_early: bool) -> Result<Partitions> {
         let mut partitions = scan.table.partitions;
-        let Some(region) = scan.region() else { return Ok(partitions) };
-        for condition in scan.regions.iter().filter(|it| !is_early || is_known_early(it, Some(region))) {
+        for condition in scan.regions.iter().filter(|it| !is_early || is_known_early(it, scan.region())) {
             for partition in partitions.iter() {
-                self.vars.slots[region] = Value::Int(partition.0.into());
+                scan.region().into_iter().for_each(|region| self.vars.slots[region] = Value::Int(partition.0.into()));
                 if matches!(self.predict(condition)?, Some(Value::Bool(false) | Value::Null)) {
                     partitions = partitions - partition;
                 }
@@ -105,12 +107,18 @@ impl Machine<'_, '_> {
     fn written_partitions(&mut self, Write { table, change, regions, .. }: &Write) -> Result<Partitions> {
         let mut partitions = Partitions::NONE;
         for region in regions {
-            if let Some(partition) = self.predict(region)?.and_then(|region| table.partition_of(&region).ok()) {
-                partitions |= partition;
+            let Some(value) = self.predict(region)? else { continue };
+            let leaf = value.as_int().ok().and_then(|oid| self.cx.schema.table(oid as Oid));
+            match leaf.filter(|_| table.is_partitioned()).map(|leaf| leaf.partitions) {
+                Some(candidates) => partitions |= Partitions::from_iter(nearest(self.cx, candidates)?),
+                None if table.is_partitioned() => {}
+                None => partitions |= Partitions::from_iter(table.partition_of(&value).ok()),
             }
         }
         if partitions.is_empty() && *change == Change::Insert {
-            return Ok(nearest(self.cx, table.partitions)?.into_iter().collect());
+            let candidates = self.cx.schema.placed_in(table);
+            let fallback = table.partitions.first().filter(|_| table.is_partitioned());
+            return Ok(nearest(self.cx, candidates)?.or(fallback).into_iter().collect());
         }
         Ok(partitions)
     }

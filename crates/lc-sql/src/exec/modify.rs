@@ -8,15 +8,17 @@ use lc_sql_types::{Result, Value, bail};
 
 use super::{Inputs, Machine};
 use crate::plan::node::{self, Change, CheckMoment, Conflict, Modify, Usage};
-use crate::plan::{Expr, Slot};
-use crate::schema::Table;
+use crate::plan::{Expr, Op, Slot};
+use crate::schema::{Oid, Table};
 use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun, require_unchanged, update_mode};
 
 /// Locks the table in a row's partition, and returns the row's id.
 fn enter_row(table: &Table, row_id: Slot, mode: LockMode, m: &mut Machine) -> Result<RowId> {
     let id = m.vars.slots[row_id].as_int()? as RowId;
     let partition = Partition::of_row(id);
-    if m.cx.schema.regions().is_some() && m.vars.entered.insert((table.oid, partition)) {
+    if (m.cx.schema.regions().is_some() || table.partition_of.is_some())
+        && m.vars.entered.insert((table.oid, partition))
+    {
         enter(m.cx, &m.cx.schema.clone(), table.oid, partition, mode)?;
     }
     Ok(id)
@@ -32,8 +34,12 @@ pub(super) fn next_locked(locks: &[node::RowLock], inputs: &mut Inputs, m: &mut 
             }
         }
         for wanted in locks {
-            let id = enter_row(&wanted.table, wanted.row_id, LockMode::RowShare, m)?;
-            match lock_row(m.cx, m.snapshot, &wanted.table, id, wanted.mode, wanted.wait)? {
+            let table = match &wanted.leaf {
+                Some(leaf @ Expr { op: Op::Leaf(router), .. }) => &router.leaves[&(m.eval(leaf)?.as_int()? as Oid)],
+                _ => &wanted.table,
+            };
+            let id = enter_row(table, wanted.row_id, LockMode::RowShare, m)?;
+            match lock_row(m.cx, m.snapshot, table, id, wanted.mode, wanted.wait)? {
                 RowLock::Locked => {}
                 RowLock::Skipped | RowLock::Written => continue 'rows,
                 RowLock::Changed => return Err(request_rerun(m.cx)),
@@ -53,6 +59,8 @@ pub(super) struct State {
     is_stale: bool,
     /// The changes that stored code had made to the table when the statement began.
     nested_changes: u64,
+    /// They are counted for a whole tree of partitions.
+    root: Oid,
 }
 
 impl Change {
@@ -89,7 +97,7 @@ impl Modify {
 impl State {
     fn start(&mut self, modify: &Modify, m: &mut Machine) -> Result<()> {
         let mut writer = Writer::new(m.cx, &modify.table)?;
-        writer.erases = modify.erases;
+        (writer.erases, writer.is_upsert) = (modify.erases, modify.conflict.is_some());
         if modify.table.triggers.is_empty() {
             writer.random = modify.random.clone();
         }
@@ -109,7 +117,8 @@ impl State {
                 writer.begin(m.cx, event, own.flat_map(|(_, values)| values.iter().map(|(position, _)| *position)))?;
             }
         }
-        (self.writer, self.nested_changes) = (m.vars.writers.len(), m.cx.session.code.changes_of(modify.table.oid));
+        self.root = modify.table.parent().map_or(modify.table.oid, |parent| m.cx.schema.root_of(parent));
+        (self.writer, self.nested_changes) = (m.vars.writers.len(), m.cx.session.code.changes_of(self.root));
         m.vars.writers.push(writer);
         Ok(())
     }
@@ -161,13 +170,15 @@ impl State {
             self.compute(modify, values, m)?;
         }
         if !modify.is_of_view() {
-            id = enter_row(&modify.table, modify.row().end, LockMode::RowExclusive, m)?;
+            let leaf = m.vars.writers[self.writer].leaf_of(m.cx, &m.vars.slots[modify.row()])?;
+            let table = leaf.as_ref().unwrap_or(&modify.table);
+            id = enter_row(table, modify.row().end, LockMode::RowExclusive, m)?;
             let mode = match change {
                 Change::Update if self.is_stale => LockMode::FOR_NO_KEY_UPDATE,
                 Change::Update => update_mode(&modify.table, &m.vars.slots[modify.row()], &self.new),
                 _ => LockMode::FOR_UPDATE,
             };
-            match lock_row(m.cx, m.snapshot, &modify.table, id, mode, LockWait::Block)? {
+            match lock_row(m.cx, m.snapshot, table, id, mode, LockWait::Block)? {
                 RowLock::Changed => self.is_stale = true,
                 RowLock::Written if modify.change == Change::Merge => {
                     bail!(CARDINALITY_VIOLATION, "MERGE command cannot affect row a second time")
@@ -188,11 +199,12 @@ impl State {
     }
 
     /// A join can find a row twice, and that is no error.
-    fn require_unchanged(&self, modify: &Modify, id: RowId, m: &Machine) -> Result<()> {
-        if m.cx.session.code.changes_of(modify.table.oid) == self.nested_changes {
+    fn require_unchanged(&self, modify: &Modify, id: RowId, m: &mut Machine) -> Result<()> {
+        if m.cx.session.code.changes_of(self.root) == self.nested_changes {
             return Ok(());
         }
-        require_unchanged(m.cx, m.snapshot, &modify.table, id)
+        let leaf = m.vars.writers[self.writer].leaf_of(m.cx, &m.vars.slots[modify.row()])?;
+        require_unchanged(m.cx, m.snapshot, leaf.as_ref().unwrap_or(&modify.table), id)
     }
 
     /// False if a trigger or a conflict has left the table as it was.

@@ -28,16 +28,12 @@ pub(crate) struct IndexShape {
 
 impl IndexShape {
     pub fn new(table: &Table, rules: &Rules, index: usize, first: Slot) -> IndexShape {
-        let place = |expr: &RowExpr| {
-            let mut expr = expr.simplified().clone();
-            expr.replace(&mut |part| {
-                if let Op::Column(position) = part.op { Some(Expr::slot(first + position, part.ty)) } else { None }
-            });
-            expr
-        };
+        let place = |expr: &RowExpr| expr.over_slots(first);
         let keys = table.indexes[index].keys.iter().zip(&rules.indexes[index].keys);
         let keys = keys.filter_map(|(key, expr)| {
-            expr.as_ref().map(place).or_else(|| Some(Expr::slot(first + table.position(key.column()?), key.ty)))
+            let column = || Some(Expr::slot(first + table.position(key.column()?), key.ty));
+            let equality = if key.terms.is_none() { key.order.for_equality() } else { Default::default() };
+            Some(expr.as_ref().map(place).or_else(column)?.sort_key(equality))
         });
         IndexShape {
             keys: keys.collect(),
@@ -174,7 +170,8 @@ impl Planner<'_, '_> {
         }
         let (estimate, numbered) = (estimate(&best), search.conditions.into_iter().zip(0..given));
         let filter = numbered.filter(|(_, at)| !best.used.contains(at)).map(|(condition, _)| condition).collect();
-        (scan.paths, scan.is_lookup, scan.regions) = (best.paths, best.is_lookup, regions);
+        (scan.paths, scan.is_lookup) = (best.paths, best.is_lookup);
+        scan.regions.extend(regions);
         Ok(Node { step: Step::Scan(scan), inputs: vec![], filter, estimate })
     }
 

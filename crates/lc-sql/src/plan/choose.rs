@@ -105,6 +105,7 @@ impl Planner<'_, '_> {
             node = node.limit_to(count);
         }
         let planned = match node.step {
+            Step::Scan(scan) if scan.table.is_partitioned() => self.partitioned_scan(&scan, conditions, goal),
             Step::Scan(scan) => self.scan(scan, conditions, goal),
             Step::System(scan) => Ok(self.system_scan(scan, conditions)),
             Step::Join(_) => self.joins(node, conditions, goal),

@@ -15,6 +15,8 @@ use crate::table::{readable, row_count};
 
 /// Smaller tables are planned as if they had this size, so a plan for an empty table uses its indexes. They are not sampled.
 pub(super) const TABLE_ROWS_MIN: f64 = 250.0;
+/// Further leaves of one scan are planned with the statistics of the last sampled one.
+const SAMPLED_LEAVES_MAX: usize = 32;
 /// A plan is made again when a table has grown or shrunk by this factor.
 const DRIFT_MAX: f64 = 4.0;
 /// The guess for the rows of a function or a stored CTE.
@@ -110,15 +112,19 @@ impl Planner<'_, '_> {
     }
 
     pub(super) fn note_statistics(&mut self, scan: &Scan) -> Result<()> {
-        if !self.sampled.insert(scan.first) {
+        // The leaves of a partitioned table share its slots, so each replaces the estimates of the previous one.
+        let is_new = !self.sampled.contains(&(scan.first, scan.table.oid));
+        let is_late = self.sampled.range((scan.first, 0)..(scan.first + 1, 0)).count() >= SAMPLED_LEAVES_MAX;
+        if if is_new { is_late } else { scan.table.partition_of.is_none() } {
             return Ok(());
         }
+        self.sampled.insert((scan.first, scan.table.oid));
         let partitions = readable(self.cx, scan.table.partitions)?;
-        if self.is_explained {
+        if self.is_explained && is_new {
             self.cx.session.database.statistics.forget(Some(&scan.table));
         }
         let statistics = Statistics::of(self.cx, &scan.table, partitions)?;
-        self.program.statistics.push(Arc::downgrade(&statistics));
+        self.program.statistics.extend(is_new.then(|| Arc::downgrade(&statistics)));
         // An estimate for a value would tell whether rows have it that a policy or a view hides.
         let is_open = scan.policy.is_empty()
             && (!self.is_explained || access::holds(self.cx, scan.table.oid, Privileges::SELECT));

@@ -10,6 +10,7 @@ use super::Derivation;
 use crate::code::StoredCall;
 use crate::routine::Routine;
 use crate::schema::Declared;
+use crate::table::{Pruning, Router};
 
 /// The number of a variable. Each column of each scan, and each computed value, has its own within a statement.
 pub(crate) type Slot = usize;
@@ -117,7 +118,12 @@ pub(crate) enum Op {
     /// The same for `(a, b) IN (query)`. Each row is an array, and those that contain a NULL sort last.
     SortedRows,
     RowMember,
+    /// The oid of the leaf that has a row. See [`Router::leaf_expr`].
+    Leaf(Arc<Router>),
+    /// False if the values of conditions exclude a partition.
+    MayMatch(Arc<Pruning>),
     /// `xmin` of the row with an id. The target of a change has it as of now, and not as of the statement's snapshot.
+    /// For a partitioned table, a second argument is the leaf.
     RowVersion {
         storage: lc_sql_txn::StorageId,
         is_latest: bool,
@@ -182,7 +188,11 @@ impl Expr {
     /// An expression whose values have the order that this one's have in the collation.
     pub fn sort_key(self, collation: Collation) -> Expr {
         let ty = self.ty;
-        if collation.is_linguistic() { Expr::new(Op::SortKey(collation), vec![self], ty) } else { self }
+        if collation.is_linguistic() && self.op != Op::SortKey(collation) {
+            Expr::new(Op::SortKey(collation), vec![self], ty)
+        } else {
+            self
+        }
     }
 
     /// The reverse of [`Expr::sort_key`].
@@ -380,7 +390,7 @@ impl Op {
             | Op::NullIf(callee)
             | Op::Quantified(callee, _) => callee.function.volatility,
             Op::Routine(routine) => routine.volatility,
-            Op::Stored(call) => call.function.volatility,
+            Op::Stored(call) => call.function.effective_volatility(),
             Op::Cast { cast, .. } | Op::SourceBound { cast, .. } => cast.volatility(),
             Op::Subquery { volatile: true, .. } => Volatility::Volatile,
             Op::Subquery { .. } | Op::JsonRecord(_) | Op::Transition(_) => Volatility::Stable,

@@ -2,12 +2,12 @@
 
 use std::mem;
 
-use lc_sql_syntax::ast::Quantifier;
+use lc_sql_syntax::ast::{Quantifier, SetOperator};
 use lc_sql_types::Comparison;
 
 use super::estimate::evaluation_cost;
 use super::join::take_hash_keys;
-use super::node::{Change, Node, Step, Subplan};
+use super::node::{Change, Combine, Node, Step, Subplan};
 use super::{Expr, Op, Planner, Slot, Slots};
 
 /// True if the value is the same throughout an execution.
@@ -115,6 +115,15 @@ fn prune_node(node: &mut Node, needed: &mut Slots) {
         Step::Window(window) => {
             window.exprs().iter().for_each(|expr| expr.add_slots(needed));
             window.saved = among(needed, &node.inputs[0]);
+        }
+        Step::Combine(Combine { op: SetOperator::Union, all: true, recursion: None, slots, sources, order }) => {
+            order.iter().for_each(|key| key.expr.add_slots(needed));
+            for at in (0..slots.len()).rev() {
+                if !needed.contains(&slots[at]) && !sources.iter().any(|source| source[at].is_volatile()) {
+                    slots.remove(at);
+                    sources.iter_mut().for_each(|source| _ = source.remove(at));
+                }
+            }
         }
         Step::Sort(sort) => sort.saved = among(needed, &node.inputs[0]),
         Step::Lock(locks) => needed.extend(locks.iter().map(|lock| lock.row_id)),

@@ -13,7 +13,7 @@ use lc_sql_types::{KeyOrder, Type};
 use super::expr::{Callee, Expr, Slot};
 use crate::schema::Table;
 use crate::system::SystemTable;
-use crate::table::Random;
+use crate::table::{Arbiters, Random};
 
 #[derive(Clone, Default)]
 pub(crate) struct Node {
@@ -86,10 +86,12 @@ pub(crate) struct Scan {
     pub paths: Vec<IndexPath>,
     /// The paths read only complete unique keys, so a hit in one partition is the whole result for its key.
     pub is_lookup: bool,
-    /// Conditions that read no column but the region. A partition whose region fails one is not read.
+    /// Conditions that read no column but the region. The rows of a region that fails one are not read.
     pub regions: Vec<Expr>,
     /// Row-level security. No other expression sees a row that fails these conditions.
     pub policy: Vec<Expr>,
+    /// `ONLY`.
+    pub is_only: bool,
 }
 
 #[derive(Clone)]
@@ -294,6 +296,8 @@ pub(crate) struct Combine {
 pub(crate) struct RowLock {
     pub table: Arc<Table>,
     pub row_id: Slot,
+    /// For a partitioned table, the leaf of the row.
+    pub leaf: Option<Expr>,
     pub mode: LockMode,
     pub wait: LockWait,
 }
@@ -354,8 +358,7 @@ pub(crate) enum Change {
 
 #[derive(Clone)]
 pub(crate) struct Conflict {
-    /// Positions in the table's indexes.
-    pub arbiters: Vec<usize>,
+    pub arbiters: Arbiters,
     /// The first slot of the proposed row.
     pub excluded: Slot,
     /// Empty for `DO NOTHING`.

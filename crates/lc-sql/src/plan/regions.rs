@@ -7,7 +7,7 @@ use lc_sql_types::{Type, TypeKind};
 use super::node::{Change, Modify, Node, Probe, Scan, Step};
 use super::{Expr, Op, Slot, Slots};
 use crate::schema::Table;
-use crate::table::{Rules, is_wide, may_be_random};
+use crate::table::{Router, Rules, is_wide, may_be_random};
 
 /// The cost of asking other regions. It is paid once, however often the scan runs.
 const ALL_REGIONS_COST: f64 = 100_000.0;
@@ -21,7 +21,7 @@ pub(crate) enum TableUse {
 pub(crate) struct Write {
     pub table: Arc<Table>,
     pub change: Change,
-    /// The regions of the new rows, as far as they are known before the execution.
+    /// The regions of the new rows, or the leaves of a partitioned table, as far as they are known before the execution.
     pub regions: Vec<Expr>,
     /// The positions of the assigned columns.
     pub assigned: Vec<usize>,
@@ -92,11 +92,14 @@ impl Scan {
 }
 
 impl Write {
-    pub(super) fn new(modify: &Modify, input: &Node, rules: &Rules) -> Write {
+    pub(super) fn new(modify: &Modify, input: &Node, rules: &Rules, router: Option<&Arc<Router>>) -> Write {
         let Modify { table, change, values, random, .. } = modify;
         let value = |position| values.iter().find(|it| it.0 == position).map(|it| it.1.clone());
         let position = table.region_column().map(|column| table.position(column));
-        let region = generated_region(table, rules, value).or_else(|| value(position?));
+        let region = match router {
+            Some(router) => router.leaf_expr(Expr::constant(0, Type::TID), value),
+            None => generated_region(table, rules, value).or_else(|| value(position?)),
+        };
         let mut regions: Vec<_> = match (region, &input.step) {
             (Some(region), Step::Values { slots, rows }) => {
                 let of_row = |row: &Vec<Expr>| {

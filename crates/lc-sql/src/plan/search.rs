@@ -81,7 +81,7 @@ impl Search {
     }
 
     /// True if the value is known before the scan starts.
-    fn is_fixed(&self, expr: &Expr) -> bool {
+    pub fn is_fixed(&self, expr: &Expr) -> bool {
         !expr.reads(&|slot| self.own.contains(&slot)) && !expr.varies()
     }
 

@@ -82,7 +82,8 @@ impl Step {
     pub fn exprs(&mut self) -> Vec<&mut Expr> {
         let mut all = Vec::new();
         match self {
-            Step::Unit | Step::Lock(_) => {}
+            Step::Unit => {}
+            Step::Lock(locks) => all.extend(locks.iter_mut().flat_map(|lock| &mut lock.leaf)),
             Step::Values { rows, .. } => all.extend(rows.iter_mut().flatten()),
             Step::Combine(Combine { sources, order, .. }) => {
                 all.extend(sources.iter_mut().flatten().chain(sort_exprs(order)))

@@ -19,6 +19,8 @@ pub(crate) struct Function {
     pub returns_set: bool,
     pub body: Body,
     pub volatility: Volatility,
+    /// Whether the body is one immutable expression. PostgreSQL inlines such a function, so indexes may call it.
+    pub has_immutable_body: bool,
     pub is_strict: bool,
     /// `SECURITY DEFINER`.
     pub is_definer: bool,
@@ -133,6 +135,7 @@ impl Function {
             body,
             volatility: Volatility::Volatile,
             is_strict: false,
+            has_immutable_body: false,
             is_definer: false,
             is_public: true,
             settings: Vec::new(),

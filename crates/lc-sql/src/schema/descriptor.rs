@@ -8,7 +8,10 @@ use std::sync::Arc;
 use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Collation, EnumLabel, RuleSet, Terms, Type, Value};
 
-use super::{Composite, Declared, Domain, Extension, Function, Locality, Regions, RowSecurity, Statistics, Trigger};
+use super::{
+    Composite, Declared, Domain, Extension, Function, Locality, NamedCollation, PartitionOf, Partitioning, Regions,
+    RowSecurity, Statistics, Trigger,
+};
 
 /// Identifies an object within its database. Never reused.
 pub(crate) type Oid = u32;
@@ -30,6 +33,7 @@ pub(crate) enum Object {
     Function(Arc<Function>),
     Extension(Arc<Extension>),
     Statistics(Arc<Statistics>),
+    Collation(Arc<NamedCollation>),
 }
 
 /// The fields that all objects have. Each descriptor dereferences to its header.
@@ -87,6 +91,8 @@ pub(crate) struct Table {
     pub skips_foreign_keys: bool,
     pub security: RowSecurity,
     pub materialized: Option<Materialized>,
+    pub partitioning: Option<Partitioning>,
+    pub partition_of: Option<PartitionOf>,
 }
 
 /// What makes a table a materialized view.
@@ -314,8 +320,8 @@ pub(crate) struct Enum {
 }
 
 macro_rules! objects {
-    ($($kind:ident),*) => {
-        $(impl std::ops::Deref for $kind {
+    ($($kind:ident $descriptor:ident),*) => {
+        $(impl std::ops::Deref for $descriptor {
             type Target = Header;
 
             fn deref(&self) -> &Header {
@@ -323,8 +329,8 @@ macro_rules! objects {
             }
         }
 
-        impl From<$kind> for Object {
-            fn from(descriptor: $kind) -> Self {
+        impl From<$descriptor> for Object {
+            fn from(descriptor: $descriptor) -> Self {
                 Self::$kind(Arc::new(descriptor))
             }
         })*
@@ -344,7 +350,10 @@ macro_rules! objects {
         }
     };
 }
-objects!(Namespace, Table, View, Sequence, Enum, Regions, Composite, Domain, Function, Extension, Statistics);
+objects! {
+    Namespace Namespace, Table Table, View View, Sequence Sequence, Enum Enum, Regions Regions, Composite Composite,
+    Domain Domain, Function Function, Extension Extension, Statistics Statistics, Collation NamedCollation
+}
 
 impl Object {
     /// The columns of a table, view or composite type, or the `VALUE` of a domain.
@@ -395,6 +404,8 @@ impl Table {
             skips_foreign_keys: false,
             security: RowSecurity::default(),
             materialized: None,
+            partitioning: None,
+            partition_of: None,
         }
     }
 

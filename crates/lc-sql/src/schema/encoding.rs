@@ -5,17 +5,18 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Deferral, Event, ParameterMode, Privilege, Timing, TriggerMode};
+use lc_sql_syntax::ast::{Deferral, Event, ParameterMode, Privilege, Strategy, Timing, TriggerMode};
 use lc_sql_txn::{Format, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{
     Collation, EnumLabel, Error, Result, Terms, Type, Value, Volatility, bail, decode_value, encode_value, error,
 };
 
 use super::{
-    Action, Aggregate, Body, Column, ColumnDefault, Composite, Constraint, ConstraintKind, Declared, Domain, Enum,
-    Expression, Extension, ForeignKey, Function, Header, Index, IndexKey, IndexPhase, KeySource, Locality,
-    Materialized, Method, Namespace, Object, Parameter, Policy, Region, Regions, Rewrite, RowSecurity, Sequence,
-    SourceColumn, Statistics, SuperRegion, Survival, Table, Trigger, View, ZoneConfig, invalid,
+    Action, Aggregate, Body, Bound, Column, ColumnDefault, Composite, Constraint, ConstraintKind, Declared, Domain,
+    Edge, Enum, Expression, Extension, ForeignKey, Function, Header, Index, IndexKey, IndexPhase, KeySource, Locality,
+    Materialized, Method, NamedCollation, Namespace, Object, Parameter, PartitionOf, Partitioning, Policy, Region,
+    Regions, Rewrite, RowSecurity, Sequence, SourceColumn, Statistics, SuperRegion, Survival, Table, Trigger, View,
+    ZoneConfig, invalid,
 };
 
 const VERSION_MAX: u8 = 2;
@@ -212,11 +213,11 @@ impl Stored for Type {
 
 impl Stored for Collation {
     fn write(&self, out: &mut Output) {
-        write_list(self.name().as_bytes(), out);
+        self.to_stored().write(out);
     }
 
     fn read(input: &mut Input) -> Result<Self> {
-        Collation::named(&String::read(input)?).ok_or_else(corrupt)
+        Collation::from_stored(&String::read(input)?).ok_or_else(corrupt)
     }
 }
 
@@ -324,7 +325,12 @@ records! {
     Partitions { 0 }
     Header { oid namespace name owner grant_id comment } + { owner_key created_ms }
     Namespace { header temporary }
-    Table { header storage columns last_column indexes constraints options locality partitions } + { rewrites triggers skips_foreign_keys security materialized }
+    Table { header storage columns last_column indexes constraints options locality partitions } + {
+        rewrites triggers skips_foreign_keys security materialized partitioning partition_of
+    }
+    Partitioning { strategy keys }
+    PartitionOf { parent bound inherited }
+    NamedCollation { header locale rules }
     Materialized { view is_populated }
     Rewrite { from before after changes }
     Column { id name ty typmod not_null default missing hidden comment } + { collation domain }
@@ -339,7 +345,8 @@ records! {
     Extension { header }
     Statistics { header table }
     Function {
-        header is_procedure parameters result returns_set body volatility is_strict is_definer is_public settings hints
+        header is_procedure parameters result returns_set body volatility has_immutable_body is_strict is_definer
+        is_public settings hints
     } [parsed]
     Parameter { name mode ty default }
     Aggregate { transition is_transition_strict finish state initial }
@@ -361,10 +368,13 @@ records! {
 variants! {
     Method { 0 BTree, 1 Hash, 2 Gin, 3 Gist, 4 SpGist, 5 Brin }
     Terms { 0 None, 1 Whole, 2 Elements, 3 JsonPaths, 4 JsonPathsAndKeys, 5 Lexemes, 6 Trigrams, 7 Path }
+    Strategy { 0 Range, 1 List, 2 Hash }
+    Bound { 0 Default, 1 List(it), 2 Range { from to }, 3 Hash { modulus remainder } }
+    Edge { 0 Min, 1 At(it), 2 Max }
     IndexPhase { 0 Ready, 1 DeleteOnly, 2 WriteOnly }
     Object {
         1 Namespace(it), 2 Table(it), 3 View(it), 4 Sequence(it), 5 Enum(it), 6 Regions(it), 7 Composite(it),
-        8 Domain(it), 9 Function(it), 10 Extension(it), 11 Statistics(it)
+        8 Domain(it), 9 Function(it), 10 Extension(it), 11 Statistics(it), 12 Collation(it)
     }
     Body { 1 Sql(it), 2 Plpgsql(it), 3 Query(it), 4 Aggregate(it) }
     ParameterMode { 0 In, 1 Out, 2 InOut, 3 Variadic, 4 Table }

@@ -28,7 +28,7 @@ pub struct FeedTable {
 }
 
 impl FeedTable {
-    /// The permanent tables, without materialized views, among all stored descriptors of a database.
+    /// The permanent tables that have rows, without materialized views, among all stored descriptors of a database.
     pub fn all<'a>(descriptors: impl Iterator<Item = &'a Bytes>) -> Result<Vec<FeedTable>> {
         let mut schema = Schema::default();
         for encoded in descriptors.filter(|encoded| !encoded.is_empty()) {
@@ -37,16 +37,17 @@ impl FeedTable {
         }
         let schema = Arc::new(schema);
         let permanent = schema.tables().filter(|it| schema.namespace(it.namespace).is_none_or(|it| !it.temporary));
-        let tables = permanent.filter(|table| table.materialized.is_none()).map(|table| FeedTable {
-            oid: table.oid,
-            storage: table.storage,
-            // Only `public` exists without being stored.
-            namespace: schema.namespace(table.namespace).map_or("public", |it| &it.name).to_owned(),
-            name: table.name.clone(),
-            key: table.primary_key().map(|index| index.oid),
-            table: table.clone(),
-            names: Names(schema.clone()),
-        });
+        let tables =
+            permanent.filter(|table| table.materialized.is_none() && !table.is_partitioned()).map(|table| FeedTable {
+                oid: table.oid,
+                storage: table.storage,
+                // Only `public` exists without being stored.
+                namespace: schema.namespace(table.namespace).map_or("public", |it| &it.name).to_owned(),
+                name: table.name.clone(),
+                key: table.primary_key().map(|index| index.oid),
+                table: table.clone(),
+                names: Names(schema.clone()),
+            });
         Ok(tables.collect())
     }
 

@@ -1,8 +1,8 @@
-//! The descriptors of composite types, domains and extensions, and the lookup of users' types.
+//! The descriptors of composite types, domains, extensions and collations, and the lookup of users' types.
 
 use std::sync::Arc;
 
-use lc_sql_types::{Fields, Type};
+use lc_sql_types::{Collation, Fields, Type};
 
 use super::{Column, Constraint, Header, Object, Oid, Schema};
 
@@ -44,6 +44,16 @@ pub(crate) struct Statistics {
     pub table: Oid,
 }
 
+/// `CREATE COLLATION`.
+#[derive(Clone, Debug)]
+pub(crate) struct NamedCollation {
+    pub header: Header,
+    /// As it was written.
+    pub locale: String,
+    /// Names no object.
+    pub rules: Collation,
+}
+
 impl From<Type> for Declared {
     fn from(ty: Type) -> Declared {
         Declared { ty, typmod: -1, domain: None }
@@ -80,6 +90,19 @@ impl Object {
 }
 
 impl Schema {
+    pub fn collation_in(&self, namespace: Oid, name: &str) -> Option<Collation> {
+        self.others_named(name).find_map(|object| match object {
+            Object::Collation(it) if it.namespace == namespace => Some(it.rules.of_object(it.oid)),
+            _ => None,
+        })
+    }
+
+    /// The namespace and the name of a built-in or a user's collation.
+    pub fn name_of_collation(&self, collation: Collation) -> (Oid, &str) {
+        let header = collation.object().and_then(|oid| self.object(oid)).map(Object::header);
+        header.map_or((crate::system::PG_CATALOG, collation.name()), |it| (it.namespace, &it.name))
+    }
+
     pub fn type_in(&self, namespace: Oid, name: &str) -> Option<Type> {
         let find = |names: &super::Names| self.object(*names.get(&namespace)?.get(name)?)?.as_type();
         let of_extension = || {

@@ -93,7 +93,10 @@ impl Residency {
             for name in schema
                 .objects()
                 .filter(fires)
-                .map(|it| it.header().name.clone())
+                .flat_map(|it| {
+                    [it.header()].into_iter().chain(schema.with_ancestors(it.header().oid).map(|it| &it.header))
+                })
+                .map(|it| it.name.clone())
                 .chain([format!("{}()", function.name)])
             {
                 *self.relations.entry(name.clone()).or_default() |= direct;
@@ -152,6 +155,7 @@ fn restricted_relations(schema: &Schema, partitions: Partitions) -> BTreeMap<Oid
             found.insert(oid, known | partitions);
             let readers = views.iter().filter(|view| view.sources.iter().any(|source| source.relation == oid));
             pending.extend(readers.map(|view| (view.oid, partitions)));
+            pending.extend(schema.table(oid).and_then(|table| table.parent()).map(|parent| (parent, partitions)));
         }
     }
     found
@@ -163,7 +167,8 @@ fn linked_relations(schema: &Schema, mut pending: Vec<Oid>) -> impl Iterator<Ite
     let mut found = BTreeSet::new();
     while let Some(oid) = pending.pop() {
         if let (true, Some(table)) = (found.insert(oid), schema.table(oid)) {
-            pending.extend(table.foreign_keys().map(|(_, key)| key.parent));
+            let parents = table.foreign_keys().flat_map(|(_, key)| schema.with_partitions(key.parent));
+            pending.extend(parents.map(|parent| parent.oid));
         }
     }
     found.into_iter().chain(children)
@@ -189,10 +194,16 @@ impl Border {
     fn is_outdated_by(&self, ddl: &Ddl, tables: &[String]) -> bool {
         let may_restrict = |it: &Locality| !matches!(it, Locality::Global | Locality::RegionalByTable(None));
         match ddl {
-            Ddl::CreateTable(table) => table.locality.as_ref().is_some_and(may_restrict),
+            Ddl::CreateTable(table) => {
+                table.partition_of.iter().any(|it| self.relations.contains(&it.0.name))
+                    || table.locality.as_ref().is_some_and(may_restrict)
+            }
             Ddl::Alter { name, actions, .. } => actions.iter().any(|action| match action {
                 AlterAction::SetLocality(locality) => may_restrict(locality),
                 AlterAction::Rename(_) => self.relations.contains(&name.name),
+                AlterAction::AttachPartition(table, _) => {
+                    [name, table].iter().any(|it| self.relations.contains(&it.name))
+                }
                 action => matches!(action, AlterAction::ConfigureZone(_)),
             }),
             _ => self.check(tables).is_err(),

@@ -31,8 +31,8 @@ pub(super) struct Entry<'a> {
 struct Describer<'a, 'c> {
     m: &'a Machine<'a, 'c>,
     names: BTreeMap<Slot, String>,
-    /// The regions that each scan may read, by its first slot.
-    regions: BTreeMap<Slot, Vec<String>>,
+    /// The regions that each scan may read, by its first slot and its table.
+    regions: BTreeMap<(Slot, u32), Vec<String>>,
     /// The subplans that the current node mentions, with their names, and all that have been described.
     mentioned: Vec<(usize, String)>,
     described: BTreeSet<usize>,
@@ -48,7 +48,7 @@ pub(super) fn describe<'a>(
     for used in &program.uses {
         if let TableUse::Read { scan, .. } = used {
             let partitions = m.scanned_partitions(scan, true)?;
-            regions.insert(scan.first, home_regions(&m.cx.schema, partitions));
+            regions.insert((scan.first, scan.table.oid), home_regions(&m.cx.schema, partitions));
         }
     }
     let mut describer = Describer { m, regions, names: BTreeMap::new(), mentioned: vec![], described: BTreeSet::new() };
@@ -198,6 +198,9 @@ impl<'a> Describer<'a, '_> {
         match &node.step {
             Step::Unit | Step::Map(_) => Entry::new("Result"),
             Step::Gate(conditions) => Entry::new("Result").with("One-Time Filter", conjunction(self.list(conditions))),
+            Step::Values { rows, .. } if rows.is_empty() => {
+                Entry::new("Result").with("One-Time Filter", vec!["false".to_owned()])
+            }
             Step::Values { .. } => Entry::new("Values Scan"),
             Step::Scan(scan) => self.scan(scan),
             Step::System(scan) => {
@@ -278,7 +281,7 @@ impl<'a> Describer<'a, '_> {
                 scan.paths.iter().map(|path| scan.table.indexes[path.index].name.clone()).collect(),
             ),
         };
-        let regions = self.regions.get(&scan.first).cloned().unwrap_or_default();
+        let regions = self.regions.get(&(scan.first, scan.table.oid)).cloned().unwrap_or_default();
         let label = if regions.len() > 1 && scan.is_narrowed_late() { "Partitions If Needed" } else { "Partitions" };
         entry.on("Relation Name", &scan.table.name, &scan.alias).with(label, regions)
     }
@@ -371,7 +374,7 @@ impl<'a> Describer<'a, '_> {
             Op::Coalesce => call("COALESCE"),
             Op::Greatest(_) => call("GREATEST"),
             Op::Least(_) => call("LEAST"),
-            Op::SortKey(order) => format!("{} COLLATE \"{}\"", args[0], order.name()),
+            Op::SortKey(order) => format!("{} COLLATE \"{}\"", args[0], self.m.cx.schema.name_of_collation(*order).1),
             Op::Array => format!("ARRAY[{}]", args.join(", ")),
             Op::Row(_) => call("ROW"),
             Op::Field(index) | Op::SetField(index) => format!("({}).f{}", args[0], index + 1),
@@ -383,6 +386,8 @@ impl<'a> Describer<'a, '_> {
                 format!("(SubPlan {})", id + 1)
             }
             Op::RowVersion { .. } => "xmin".to_owned(),
+            Op::Leaf(_) => "tableoid".to_owned(),
+            Op::MayMatch(_) => call("may_match"),
             Op::Conform { .. } | Op::Stack | Op::Once(_) | Op::Sorted | Op::SortedRows => args.concat(),
         }
     }

@@ -280,7 +280,9 @@ impl Start {
     }
 
     fn lock_table(&mut self, cx: &Context, table: Oid, partition: Partition) -> Result<()> {
-        let mode = if self.plan.writes.contains(&table) { LockMode::RowExclusive } else { LockMode::RowShare };
+        let is_written = self.plan.writes.contains(&table)
+            || cx.schema.with_ancestors(table).any(|it| self.plan.writes.contains(&it.oid));
+        let mode = if is_written { LockMode::RowExclusive } else { LockMode::RowShare };
         let lock = |wait| cx.txn.lock_in(partition, LockName::Object(table), mode, wait);
         if !lock(LockWait::NoWait)? {
             // The statement must see what the holder of the lock commits.

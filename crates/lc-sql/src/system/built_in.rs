@@ -198,6 +198,10 @@ pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
     if let Some(class) = index.class_of(key) {
         return class.oid;
     }
+    ordered_class(key, index.method)
+}
+
+pub(super) fn ordered_class(key: &IndexKey, method: Method) -> Oid {
     let ty = match key.ty {
         Type::VARCHAR => Type::TEXT,
         Type::CIDR => Type::INET,
@@ -208,7 +212,7 @@ pub(super) fn operator_class(index: &Index, key: &IndexKey) -> Oid {
     let class = CLASSES.iter().find(|&&(name, input, is_default, _)| {
         key.class.as_ref().map_or(is_default && input == ty, |class| class == name)
     });
-    class.map_or(0, |(.., oids)| oids[usize::from(index.method == Method::Hash)])
+    class.map_or(0, |(.., oids)| oids[usize::from(method == Method::Hash)])
 }
 
 pub(super) fn is_operator_class(oid: Oid) -> bool {

@@ -31,7 +31,9 @@ pub(super) fn default_tree(cx: &Context, column: &Column) -> Result<Option<Strin
 }
 
 pub(super) fn print_tree(cx: &Context, tree: &str, table: Oid, pretty: bool) -> Result<String> {
-    if let Some(printed) = super::members::print_policy(cx, tree, table, pretty) {
+    if let Some(printed) =
+        super::members::print_policy(cx, tree, table, pretty).or_else(|| super::partitioning::print_bound(cx, tree))
+    {
         return printed;
     }
     let ExprKind::Row(exprs) = parse_expr(tree)?.kind else {
@@ -129,9 +131,10 @@ pub(super) fn index(cx: &Context, oid: Oid, column: i64, pretty: bool) -> Result
         return Ok(Some(usize::try_from(column - 1).ok().and_then(|position| all.nth(position)).unwrap_or_default()));
     }
     let mut text = format!(
-        "CREATE {}INDEX {} ON {} USING {} ({}){}{}",
+        "CREATE {}INDEX {} ON {}{} USING {} ({}){}{}",
         when(index.unique, "UNIQUE "),
         quote_ident(&index.name),
+        when(table.is_partitioned(), "ONLY "),
         if pretty {
             names::relation_name(cx, Relation::Table(table))
         } else {
@@ -150,14 +153,18 @@ pub(super) fn index(cx: &Context, oid: Oid, column: i64, pretty: bool) -> Result
 /// Each key with its collation, operator class and direction.
 fn full_keys(cx: &Context, table: &Table, index: &Index, pretty: bool) -> Result<Vec<String>> {
     let full = |key: &IndexKey| {
-        let mut text = index_key(cx, table, &key.source, pretty)?;
-        text += when(key.names_collation, &format!(" COLLATE {}", quote_ident(key.collation.name())));
+        let mut text = collated_key(cx, table, key, pretty)?;
         let prefix =
             names::extension_prefix(cx, index.class_of(key).and_then(|class| class.extension)).unwrap_or_default();
         text.extend(key.class.iter().map(|class| format!(" {prefix}{class}")));
         Ok(text + direction(key.descending, key.nulls_first))
     };
     index.keys.iter().map(full).collect()
+}
+
+pub(super) fn collated_key(cx: &Context, table: &Table, key: &IndexKey, pretty: bool) -> Result<String> {
+    let collation = key.names_collation.then(|| format!(" COLLATE {}", names::collation_name(cx, key.collation)));
+    Ok(index_key(cx, table, &key.source, pretty)? + collation.as_deref().unwrap_or_default())
 }
 
 fn storage_options(index: &Index) -> String {

@@ -1,10 +1,12 @@
 //! `pg_depend`, by which `pg_dump` orders its statements.
 
+use std::collections::BTreeSet;
+
 use lc_sql_types::{Result, Type};
 
 use super::relations::{
-    PG_CLASS, PG_CONSTRAINT, PG_EXTENSION, PG_NAMESPACE, PG_POLICY, PG_PROC, PG_TRIGGER, PG_TYPE, catalog_of,
-    constraint_columns, default_oid, is_identity,
+    PG_CLASS, PG_COLLATION, PG_CONSTRAINT, PG_EXTENSION, PG_NAMESPACE, PG_POLICY, PG_PROC, PG_TRIGGER, PG_TYPE,
+    catalog_of, constraint_columns, default_oid, is_identity,
 };
 use super::scan::Rows;
 use crate::schema::{ColumnId, ConstraintKind, Expression, Object, Oid, Relation, Table, View};
@@ -18,6 +20,8 @@ const NORMAL: &str = "n";
 const AUTOMATIC: &str = "a";
 const INTERNAL: &str = "i";
 const OF_EXTENSION: &str = "e";
+const OF_PARENT: &str = "P";
+const OF_PARTITION: &str = "S";
 
 /// A catalog, an object in it, and a column or 0.
 type Address = (Oid, Oid, ColumnId);
@@ -27,7 +31,7 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
     let (oid, own) = (header.oid, (catalog_of(object), header.oid, 0));
     match object {
         Object::Namespace(_) | Object::Regions(_) | Object::Statistics(_) => return Ok(()),
-        Object::Enum(_) => {}
+        Object::Enum(_) | Object::Collation(_) => {}
         Object::Composite(_) => add(rows, (PG_CLASS, oid, 0), own, INTERNAL)?,
         Object::Extension(it) => of_extension(rows, own, &it.name)?,
         Object::Function(function) => {
@@ -45,6 +49,12 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
         }
         Object::Table(table) => {
             of_table(rows, table)?;
+            table.parent().iter().try_for_each(|parent| add(rows, own, (PG_CLASS, *parent, 0), AUTOMATIC))?;
+            table
+                .partitioning
+                .iter()
+                .flat_map(|it| it.expressions())
+                .try_for_each(|it| of_expression(rows, own, it))?;
             table.materialized.iter().try_for_each(|it| of_rule(rows, own, &it.view))?
         }
         Object::View(view) => of_rule(rows, own, view)?,
@@ -58,6 +68,14 @@ pub(super) fn of_object(rows: &mut Rows, object: &Object) -> Result<()> {
     for column in object.columns().iter().filter(|it| rows.cx.schema.definition_of(it.declared().named()).is_some()) {
         let dependent = if matches!(object, Object::Domain(_)) { own } else { (PG_CLASS, oid, column.id) };
         add(rows, dependent, (PG_TYPE, column.declared().named().oid(), 0), NORMAL)?;
+    }
+    for (id, collation) in object.columns().iter().filter_map(|it| Some((it.id, it.collation.object()?))) {
+        add(
+            rows,
+            if matches!(object, Object::Domain(_)) { own } else { (PG_CLASS, oid, id) },
+            (PG_COLLATION, collation, 0),
+            NORMAL,
+        )?;
     }
     if let Some(ty) = object.as_type() {
         add(rows, (PG_TYPE, ty.array().oid(), 0), (PG_TYPE, oid, 0), INTERNAL)?;
@@ -111,6 +129,13 @@ fn of_table(rows: &mut Rows, table: &Table) -> Result<()> {
             None => index.columns().try_for_each(|id| add(rows, own, column(id), AUTOMATIC))?,
         }
         index.expressions().try_for_each(|expression| of_expression(rows, own, expression))?;
+        if let Some(parent) = table.inherited_from(index.oid) {
+            let in_constraint = (address(rows, index.oid), address(rows, parent));
+            for (own, parent) in BTreeSet::from([(own, (PG_CLASS, parent, 0)), in_constraint]) {
+                add(rows, own, parent, OF_PARENT)?;
+                add(rows, own, column(0), OF_PARTITION)?;
+            }
+        }
     }
     for constraint in &table.constraints {
         let own = (PG_CONSTRAINT, constraint.oid, 0);

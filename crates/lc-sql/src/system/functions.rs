@@ -6,7 +6,8 @@ use lc_sql_types::{Encoding, Error, Result, SqlState, Type, Value, bail};
 use super::information_schema::writable_events;
 use super::scan::{all_relations, array};
 use super::{
-    acl, built_in, cluster, definition, deparse, members, names, privileges, relations, routines, sizes, table_named,
+    acl, built_in, cluster, definition, deparse, members, names, partitioning, privileges, relations, routines, sizes,
+    table_named,
 };
 use crate::context::Context;
 use crate::routine::Routine;
@@ -24,6 +25,10 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     };
     pg_get_viewdef (OID) | (OID, BOOL) | (OID, INT4) | (TEXT) | (TEXT, BOOL) -> TEXT = |cx, args| {
         Ok(deparse::view(cx, relation(cx, &args[0])?.map_or(0, Relation::oid), is_pretty(args))?.into())
+    };
+    pg_get_partkeydef (OID) -> TEXT = |cx, args| Ok(partitioning::key_definition(cx, oid(args)?)?.into());
+    pg_get_partition_constraintdef (OID) -> TEXT = |cx, args| {
+        Ok(partitioning::constraint_definition(cx, oid(args)?)?.into())
     };
     pg_get_ruledef (OID) | (OID, BOOL) -> TEXT = rule_definition;
     pg_get_serial_sequence (TEXT, TEXT) -> TEXT = serial_sequence;
@@ -65,7 +70,7 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     };
     pg_function_is_visible (OID) -> BOOL = |cx, args| Ok(names::function_name(cx, oid(args)?).map(|it| it.1).into());
     pg_collation_is_visible (OID) -> BOOL = |cx, args| {
-        Ok(names::reg_output(cx, Type::REGCOLLATION, oid(args)?)?.map(|_| true).into())
+        Ok(names::collation_with_oid(&cx.schema, oid(args)?).map(|it| names::is_collation_visible(cx, it)).into())
     };
     pg_opclass_is_visible (OID) -> BOOL = |_, args| Ok(built_in::is_operator_class(oid(args)?).then_some(true).into());
     pg_operator_is_visible (OID) -> BOOL = |_, args| {

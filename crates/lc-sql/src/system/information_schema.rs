@@ -35,8 +35,8 @@ pub(super) fn built_in_routines(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn table(rows: &mut Rows, relation: Relation) -> Result<()> {
     let kind = match relations::kind(relation) {
-        "r" | "v" if relations::is_temporary(&rows.cx.schema, relation.namespace()) => "LOCAL TEMPORARY",
-        "r" => "BASE TABLE",
+        "r" | "p" | "v" if relations::is_temporary(&rows.cx.schema, relation.namespace()) => "LOCAL TEMPORARY",
+        "r" | "p" => "BASE TABLE",
         "v" => "VIEW",
         _ => return Ok(()),
     };
@@ -191,6 +191,7 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
         let (type_namespace, type_name) = types::internal_name(&cx.schema, column.ty);
         let size = measures(column.ty, column.typmod);
         let collation = Some(column.collation.or(Collation::of_type(column.ty))).filter(|it| *it != Collation::DEFAULT);
+        let collation = collation.map(|it| cx.schema.name_of_collation(it));
         row! { rows;
             table_catalog: rows.database(), table_schema: rows.namespace(relation.namespace()),
             table_name: relation.name(), column_name: &*column.name, ordinal_position: i32::from(column.id),
@@ -198,8 +199,8 @@ pub(super) fn columns(rows: &mut Rows, relation: Relation) -> Result<()> {
             character_maximum_length: size.characters, character_octet_length: size.bytes,
             numeric_precision: size.precision, numeric_precision_radix: size.radix, numeric_scale: size.scale,
             datetime_precision: size.second_digits, interval_type: size.interval_fields,
-            collation_catalog: collation.map(|_| rows.database()), collation_schema: collation.map(|_| "pg_catalog"),
-            collation_name: collation.map(Collation::name), domain_catalog: domain.as_ref().map(|_| rows.database()),
+            collation_catalog: collation.map(|_| rows.database()), collation_schema: collation.and_then(|it| rows.namespace(it.0)),
+            collation_name: collation.map(|it| it.1), domain_catalog: domain.as_ref().map(|_| rows.database()),
             domain_schema: domain.as_ref().and_then(|it| rows.namespace(it.0)), domain_name: domain.map(|it| it.1),
             udt_catalog: rows.database(), udt_schema: rows.namespace(type_namespace), udt_name: type_name,
             dtd_identifier: column.id.to_string(), is_self_referencing: "NO",

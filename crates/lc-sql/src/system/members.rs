@@ -15,10 +15,11 @@ const POLICY_TREE: &str = "policy ";
 
 pub(super) fn triggers(rows: &mut Rows, object: &Object) -> Result<()> {
     for it in object.triggers() {
+        let inherited = rows.cx.schema.table(object.header().oid).and_then(|table| table.inherited_from(it.oid));
         let events = it.events.iter().map(|event| 4 << *event as i32).sum::<i32>();
         let arguments = Vec::from_iter(it.arguments.iter().flat_map(|text| text.bytes().chain([0])));
         row! { rows;
-            oid: it.oid, tgrelid: object.header().oid, tgname: &*it.name, tgfoid: it.function,
+            oid: it.oid, tgrelid: object.header().oid, tgparentid: inherited.unwrap_or(0), tgname: &*it.name, tgfoid: it.function,
             tgtype: i32::from(it.for_each_row) + [2, 0, 64][it.timing as usize] + events,
             tgenabled: ["O", "R", "A", "D"][it.mode as usize], tgconstraint: it.deferral.map_or(0, |_| it.oid),
             tgdeferrable: it.deferral.is_some_and(|it| it != Deferral::NotDeferrable),

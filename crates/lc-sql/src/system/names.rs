@@ -5,10 +5,10 @@ use lc_sql_syntax::{parse_name, parse_type, quote_ident};
 use lc_sql_types::{Collation, Error, Result, Type, bail, error};
 
 use super::{NAMESPACES, SYSTEM_OWNER, TABLES, built_in, cluster, table};
-use crate::bind::resolve_declared;
+use crate::bind::{find_collation, resolve_declared};
 use crate::callable::rank_in_path;
 use crate::context::Context;
-use crate::schema::{Oid, Relation, Schema};
+use crate::schema::{Object, Oid, Relation, Schema};
 
 /// The oid, name and owner of each namespace.
 pub(super) fn namespaces(schema: &Schema) -> impl Iterator<Item = (Oid, &str, &str)> {
@@ -54,6 +54,23 @@ pub(super) fn relation_named<'a>(cx: &'a Context, name: &Name) -> Result<Relatio
         let prefix = name.schema.as_ref().map_or(String::new(), |namespace| format!("{namespace}."));
         no_namespace.unwrap_or_else(|| error!(UNDEFINED_TABLE, "relation \"{prefix}{}\" does not exist", name.name))
     })
+}
+
+pub(super) fn collation_with_oid(schema: &Schema, oid: Oid) -> Option<Collation> {
+    match schema.object(oid) {
+        Some(Object::Collation(it)) => Some(it.rules.of_object(oid)),
+        _ => Collation::all().find(|collation| collation.oid() == oid),
+    }
+}
+
+pub(super) fn is_collation_visible(cx: &Context, collation: Collation) -> bool {
+    find_collation(cx, &Name::new(None, cx.schema.name_of_collation(collation).1)) == Ok(collation)
+}
+
+/// With its namespace, unless the search path finds it.
+pub(super) fn collation_name(cx: &Context, collation: Collation) -> String {
+    let (namespace, name) = cx.schema.name_of_collation(collation);
+    if is_collation_visible(cx, collation) { quote_ident(name).into_owned() } else { qualified(cx, namespace, name) }
 }
 
 pub(super) fn is_visible(cx: &Context, relation: Relation) -> bool {
@@ -147,11 +164,7 @@ pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
         }),
         Type::REGNAMESPACE => namespace_oid(&cx.schema, &unqualified()?),
         Type::REGROLE => role_oid(cx, &unqualified()?),
-        Type::REGCOLLATION => {
-            let name = parse_name(text)?;
-            let found = Collation::all().find(|collation| is_built_in(&name, collation.name()));
-            found.map(Collation::oid).ok_or_else(|| error!(UNDEFINED_OBJECT, "collation {name} does not exist"))
-        }
+        Type::REGCOLLATION => find_collation(cx, &parse_name(text)?).map(Collation::oid),
         Type::REGPROC => procedure_oid(cx, text, None),
         Type::REGPROCEDURE => {
             let Some((name, args)) = text.trim_end().strip_suffix(')').and_then(|text| text.split_once('(')) else {
@@ -162,10 +175,6 @@ pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
         }
         _ => Err(Error::unsupported(format_args!("a name as input of {ty}"))),
     }
-}
-
-fn is_built_in(name: &Name, wanted: &str) -> bool {
-    name.name == wanted && matches!(name.schema.as_deref(), None | Some("pg_catalog"))
 }
 
 fn type_named(cx: &Context, text: &str) -> Result<Type> {
@@ -203,9 +212,7 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
         }
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
-        Type::REGCOLLATION => {
-            Collation::all().find(|collation| collation.oid() == oid).map(|collation| quoted(collation.name()))
-        }
+        Type::REGCOLLATION => collation_with_oid(&cx.schema, oid).map(|collation| collation_name(cx, collation)),
         Type::REGPROC => function_name(cx, oid).map(|it| it.0),
         Type::REGPROCEDURE => function_signature(cx, oid),
         _ => None,

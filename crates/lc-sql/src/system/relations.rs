@@ -7,7 +7,7 @@ use lc_sql_txn::StorageId;
 use lc_sql_types::{FIRST_USER_OID, Result, Type, Value};
 
 use super::scan::{Rows, array, vector};
-use super::{built_in, definition, deparse, names, privileges, sizes, table_named, types};
+use super::{built_in, definition, deparse, names, partitioning, privileges, sizes, table_named, types};
 use crate::access::{self, Privileges};
 use crate::context::Context;
 use crate::schema::{
@@ -21,6 +21,7 @@ pub(super) const PG_TRIGGER: Oid = 2620;
 pub(super) const PG_POLICY: Oid = 3256;
 pub(super) const PG_EXTENSION: Oid = 3079;
 const PG_STATISTIC_EXT: Oid = 3381;
+pub(super) const PG_COLLATION: Oid = 3456;
 pub(super) const PG_CLASS: Oid = 1259;
 pub(super) const PG_CONSTRAINT: Oid = 2606;
 pub(super) const PG_NAMESPACE: Oid = 2615;
@@ -30,6 +31,8 @@ const COLUMN_ID_BITS: u32 = 11;
 pub(super) fn kind(relation: Relation) -> &'static str {
     match relation {
         Relation::Table(table) if table.materialized.is_some() => "m",
+        Relation::Table(table) if table.is_partitioned() => "p",
+        Relation::Index(table, _) if table.is_partitioned() => "I",
         Relation::Table(_) => "r",
         Relation::View(view) if view.oid < FIRST_USER_OID && table_named(&view.name).is_some_and(|it| !it.is_view) => {
             "r"
@@ -43,6 +46,7 @@ pub(super) fn kind(relation: Relation) -> &'static str {
 
 pub(super) fn storage(relation: Relation) -> Option<StorageId> {
     match relation {
+        Relation::Table(table) | Relation::Index(table, _) if table.is_partitioned() => None,
         Relation::Table(table) => Some(table.storage),
         Relation::Index(_, index) => Some(index.storage),
         Relation::View(_) | Relation::Sequence(_) | Relation::Composite(_) => None,
@@ -57,7 +61,7 @@ pub(super) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
 fn has_triggers(schema: &Schema, table: &Table) -> bool {
     !table.triggers.is_empty()
         || table.constraints.iter().any(|it| it.deferrable || matches!(it.kind, ConstraintKind::ForeignKey(_)))
-        || schema.references_to(table.oid).next().is_some()
+        || schema.references_to_rows(table.oid).next().is_some()
 }
 
 const SEQUENCE_COLUMNS: [(&str, Type); 3] =
@@ -133,13 +137,14 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         Relation::Composite(it) => (None, 0, it.columns.len(), &[]),
         Relation::Sequence(_) => (None, 0, SEQUENCE_COLUMNS.len(), &[]),
     };
-    let count = table.map(|table| sizes::row_count(rows.cx, table)).transpose()?;
+    let count =
+        table.filter(|table| !table.is_partitioned()).map(|table| sizes::row_count(rows.cx, table)).transpose()?;
     let checks =
         table.iter().flat_map(|table| &table.constraints).filter(|it| matches!(it.kind, ConstraintKind::Check(_)));
     row! { rows;
         oid: relation.oid(), relname: relation.name(), relnamespace: relation.namespace(),
         reltype: schema.object(relation.oid()).and_then(Object::as_type).map_or(0, Type::oid),
-        relowner: rows.owner(rows.cx.session.owner_of(relation.header())), relam: method,
+        relowner: rows.owner(rows.cx.session.owner_of(relation.header())), relam: if kind == "p" { 0 } else { method },
         relfilenode: storage(relation).map_or(0, |storage| storage.0 as Oid),
         reltuples: count.map_or(-1.0, |count| f64::from(count as f32)),
         relhasindex: table.is_some_and(|table| !table.indexes.is_empty()),
@@ -147,11 +152,14 @@ pub(super) fn class(rows: &mut Rows, relation: Relation) -> Result<()> {
         relkind: kind, relnatts: width as i16, relchecks: checks.count() as i16, relhasrules: matches!(kind, "v" | "m"),
         relhastriggers: table.is_some_and(|table| has_triggers(schema, table))
             || matches!(relation, Relation::View(view) if !view.triggers.is_empty()),
+        relhassubclass: partitioning::has_partitions(schema, relation),
         relrowsecurity: table.is_some_and(|table| table.security.is_enabled),
         relforcerowsecurity: table.is_some_and(|table| table.security.is_forced),
         relispopulated: table.and_then(|table| table.materialized.as_ref()).is_none_or(|it| it.is_populated),
-        relreplident: table.map_or("n", |_| "d"), relacl: privileges::acl(rows.cx, relation.oid()),
+        relreplident: table.map_or("n", |_| "d"), relispartition: partitioning::parent(relation).is_some(),
+        relacl: privileges::acl(rows.cx, relation.oid()),
         reloptions: (!options.is_empty()).then(|| array(options.iter().map(String::as_str))),
+        relpartbound: table.and_then(|table| partitioning::bound_tree(table)),
     }
     Ok(())
 }
@@ -160,6 +168,7 @@ pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
     let columns = columns(relation)?;
     let last =
         if let Relation::Table(table) = relation { table.last_column } else { columns.last().map_or(0, |it| it.id) };
+    let is_inherited = matches!(relation, Relation::Table(table) if table.partition_of.is_some());
     let mut columns = columns.iter().peekable();
     for id in 1..=last {
         let Some(column) = columns.next_if(|column| column.id == id) else {
@@ -181,7 +190,8 @@ pub(super) fn attributes(rows: &mut Rows, relation: Relation) -> Result<()> {
             attlen: column.ty.length(), attnum: i32::from(id), attndims: i32::from(column.ty.is_array()),
             attcacheoff: -1, atttypmod: declared.named_typmod(), attbyval: by_value, attalign: alignment, attstorage: storage,
             attnotnull: column.not_null, atthasdef: column.expression().is_some(), attidentity: identity,
-            attgenerated: if column.is_generated() { "s" } else { "" }, attislocal: true,
+            attgenerated: if column.is_generated() { "s" } else { "" }, attislocal: !is_inherited,
+            attinhcount: i32::from(is_inherited),
             attcollation: types::collation(column.ty, column.collation),
             attacl: privileges::column_acl(rows.cx, relation.oid(), column.id),
         }
@@ -220,7 +230,8 @@ pub(super) fn index(rows: &mut Rows, table: &Table) -> Result<()> {
             indnullsnotdistinct: index.nulls_not_distinct, indisprimary: table.primary_key().is_some_and(|key| key.oid == index.oid),
             indisexclusion: !index.exclusion.is_empty(), indimmediate: !index.deferrable,
             // pg_dump would leave out an index that is not valid, although its definition still holds.
-            indisvalid: index.is_ready(), indcheckxmin: !index.has_current_entries(),
+            indisvalid: index.is_ready() && rows.cx.schema.is_complete(table, index.oid),
+            indcheckxmin: !index.has_current_entries(),
             indisready: index.phase > crate::schema::IndexPhase::DeleteOnly, indislive: true, indkey: vector(index_column_ids(index).map(i32::from)),
             indcollation: vector(keys().map(|key| types::collation(key.ty, key.collation))),
             indclass: vector(keys().map(|key| built_in::operator_class(index, key))),
@@ -246,15 +257,17 @@ pub(super) fn constraints(rows: &mut Rows, object: &Object) -> Result<()> {
             ConstraintKind::Exclusion { index } => ("x", *index, None, None),
             ConstraintKind::ForeignKey(key) => ("f", key.parent_index, Some(key), None),
         };
+        let inherited = table.inherited_from(constraint.oid);
         row! { rows;
             oid: constraint.oid, conname: &*constraint.name, connamespace: table.namespace, contype: kind,
             condeferrable: constraint.deferrable, condeferred: constraint.initially_deferred,
             convalidated: constraint.validated, conrelid: table.oid, conindid: index,
-            confrelid: foreign.map_or(0, |key| key.parent),
+            conparentid: inherited.filter(|_| check.is_none()).unwrap_or(0), confrelid: foreign.map_or(0, |key| key.parent),
             confupdtype: foreign.map_or(" ", |key| definition::action(key.on_update).0),
             confdeltype: foreign.map_or(" ", |key| definition::action(key.on_delete).0),
             confmatchtype: foreign.map_or(" ", |key| if key.match_full { "f" } else { "s" }),
-            conislocal: true, connoinherit: check.is_none(), conkey: numbers(&constraint_columns(table, constraint)),
+            conislocal: inherited.is_none(), coninhcount: i32::from(inherited.is_some()),
+            connoinherit: check.is_none() && inherited.is_none(), conkey: numbers(&constraint_columns(table, constraint)),
             confkey: foreign.and_then(|key| numbers(&key.parent_columns)), conbin: definition::tree(check),
         }
     }
@@ -287,6 +300,7 @@ pub(super) fn catalog_of(object: &Object) -> Oid {
         Object::Function(_) => PG_PROC,
         Object::Extension(_) => PG_EXTENSION,
         Object::Statistics(_) => PG_STATISTIC_EXT,
+        Object::Collation(_) => PG_COLLATION,
         Object::Table(_) | Object::View(_) | Object::Sequence(_) | Object::Regions(_) => PG_CLASS,
     }
 }
@@ -310,7 +324,7 @@ pub(super) fn comments(rows: &mut Rows, object: &Object) -> Result<()> {
 }
 
 pub(super) fn table_summary(rows: &mut Rows, relation: Relation) -> Result<()> {
-    if kind(relation) == "r" {
+    if matches!(kind(relation), "r" | "p") {
         let (header, table) = (relation.header(), rows.cx.schema.table(relation.oid()));
         row! { rows;
             schemaname: rows.namespace(header.namespace), tablename: &*header.name, tableowner: rows.cx.session.owner_of(header),

@@ -138,6 +138,15 @@ pub(super) fn collations(rows: &mut Rows) -> Result<()> {
             collcollate: locale, collctype: locale, colliculocale: collation.language().filter(|_| provider == 'i'),
         }
     }
+    for object in rows.cx.schema.objects() {
+        let Object::Collation(it) = object else { continue };
+        let locale = |provider| (it.rules.provider() == provider).then_some(&*it.locale);
+        row! { rows;
+            oid: it.oid, collname: &*it.name, collnamespace: it.namespace, collowner: rows.owner(rows.cx.session.owner_of(it)),
+            collprovider: it.rules.provider().to_string(), collisdeterministic: it.rules.is_deterministic(),
+            collencoding: locale('c').map_or(-1, |_| 6), collcollate: locale('c'), collctype: locale('c'), colliculocale: locale('i'),
+        }
+    }
     Ok(())
 }
 

@@ -140,7 +140,7 @@ pub(super) fn enclosing(cx: &mut Context, schema: &Schema, inner: Partition, out
 
 pub(crate) fn still_recovering() -> Error {
     error!(CANNOT_CONNECT_NOW, "this node's restricted rows are still being recovered from a backup").with_hint(
-        "Retry later. The recovery needs the primaries of all partitions; `lightcone alarms` names a missing one.",
+        "Retry later. The recovery needs the primaries of all replication groups; `lightcone alarms` names a missing one.",
     )
 }
 

@@ -13,7 +13,7 @@ use super::partitions::immovable;
 use super::rules::{IndexRules, bind};
 use super::task::{Work, in_partitions};
 use super::writer::{encode, has_more_than};
-use super::{Reader, RowId, check_interrupts_at, fetch, readable, stale, violation};
+use super::{Reader, RowId, check_interrupts_at, fetch, readable, router, stale, violation};
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{Column, ColumnId, Constraint, ConstraintKind, Index, Table};
@@ -40,7 +40,7 @@ pub(super) fn perform(
     is_task: bool,
 ) -> Result<bool> {
     // Tasks and repairs run in sessions that have all rights. A client's own `ALTER TABLE` keeps the client's.
-    match cx.session.is_internal() || matches!(work, Work::BuildIndex(_) | Work::CompareKeys(_)) {
+    match cx.session.is_internal() || matches!(work, Work::BuildIndex(_) | Work::CompareKeys(_) | Work::FindMisplaced) {
         true => crate::code::as_owner(cx, table, |cx| dispatch(cx, table, partition, work, is_task)),
         false => dispatch(cx, table, partition, work, is_task),
     }
@@ -73,6 +73,7 @@ fn dispatch(cx: &mut Context, table: &Table, partition: Partition, work: &Work, 
         Work::Validate(constraint) => check_constraint(cx, table, partition, constraint)?,
         Work::FindLabel { ty, region } => return find_label(cx, table, partition, *ty, *region),
         Work::FindRow => return super::rewrites::has_row(cx, table, partition),
+        Work::FindMisplaced => return find_misplaced(cx, table, partition),
     }
     Ok(false)
 }
@@ -370,6 +371,24 @@ fn find_label(cx: &mut Context, table: &Table, partition: Partition, ty: Type, r
             Ok(())
         })?;
     }
+    Ok(is_found)
+}
+
+/// Whether a leaf has a row outside the bounds that it has in the context's schema.
+pub(crate) fn has_misplaced_row(cx: &mut Context, leaf: &Table) -> Result<bool> {
+    in_partitions(cx, leaf, leaf.partitions, &Work::FindMisplaced)
+}
+
+fn find_misplaced(cx: &mut Context, leaf: &Table, partition: Partition) -> Result<bool> {
+    let (schema, mut is_found) = (cx.schema.clone(), false);
+    let router = router(cx, &schema, leaf)?.ok_or_else(|| Error::internal("a partition has no parent"))?;
+    let columns = schema
+        .with_ancestors(leaf.oid)
+        .flat_map(|table| table.partitioning.iter().flat_map(|it| it.columns()).map(|id| leaf.id_of(table, id)));
+    for_each_row(cx, leaf, partition, &Vec::from_iter(columns), |cx, _, row| {
+        is_found = is_found || !router.admits(cx, row)?;
+        Ok(())
+    })?;
     Ok(is_found)
 }
 

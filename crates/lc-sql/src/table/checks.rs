@@ -159,7 +159,8 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
             let constraints = tables.filter_map(|table| {
                 let triggers = table.triggers.iter().filter(|it| it.name == name.name);
                 let mut triggers = triggers.filter_map(|it| Some((it.oid, it.deferral? != Deferral::NotDeferrable)));
-                table.find_constraint(&name.name).map(|it| (it.oid, it.deferrable)).or_else(|| triggers.next())
+                let own = table.find_constraint(&name.name).map(|it| (it.oid, it.deferrable));
+                own.or_else(|| triggers.next()).map(|(oid, is_deferrable)| ((table.oid, oid), is_deferrable))
             });
             Some(constraints.collect::<Vec<_>>()).filter(|constraints| !constraints.is_empty())
         });
@@ -167,7 +168,10 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
         if deferred && found.iter().any(|(_, is_deferrable)| !is_deferrable) {
             bail!(WRONG_OBJECT_TYPE, "constraint \"{}\" is not deferrable", name.name);
         }
-        cx.session.deferred.modes.deferred.extend(found.iter().map(|(oid, _)| (*oid, deferred)));
+        for (part @ (table, _), _) in found {
+            let in_tree = cx.schema.with_partitions(table).into_iter().filter_map(|it| cx.schema.part_in(it, part));
+            cx.session.deferred.modes.deferred.extend(in_tree.map(|oid| (oid, deferred)));
+        }
     }
     cx.session.attempt = Attempt::default();
     let (schema, deferred) = (locked_schema(cx)?, std::mem::take(&mut cx.session.deferred));

@@ -9,10 +9,11 @@ use lc_sql_types::{Error, Result, Value, error};
 use super::check_queue::Queue;
 use super::foreign_key::{Link, Links, leading_keys};
 use super::partitions::{restriction, within};
+use super::routed::ColumnOrder;
 use super::{Reader, RowId, Writer, fetch, readable, row_lock, row_storage, rules, task, violation};
 use crate::access::{self, Use};
 use crate::context::Context;
-use crate::schema::{Action, ForeignKey, Oid, Schema, Table};
+use crate::schema::{Action, ForeignKey, IndexKey, Oid, Schema, Table};
 
 /// Limits the size of a task.
 const TASK_KEYS_MAX: usize = 1000;
@@ -113,6 +114,8 @@ impl Links {
         };
         let Some(link) = self.open(cx, constraint, mode, |link| removal.partitions(link))? else { return Ok(None) };
         for partition in (removal.partitions(link) - removal.from).iter() {
+            let leaf = if link.parent.is_partitioned() { link.to_leaf(cx, partition, &removal.old)? } else { None };
+            let link = leaf.as_ref().unwrap_or(link);
             let name = LockName::key(link.index.in_partition(partition), &link.parent_key(&removal.old));
             cx.txn.lock(name, LockMode::Exclusive, LockWait::Wait)?;
         }
@@ -133,14 +136,18 @@ impl Link {
             }
         };
         if !matches!(action, Action::Check | Action::Restrict) {
-            let mut writer = Writer::in_schema(cx, self.schema.clone(), &self.child)?;
+            // The change may move a row to another partition of the table that has declared the key.
+            let table = self.schema.declaring(&self.child, self.oid);
+            let (mut writer, order) =
+                (Writer::in_schema(cx, self.schema.clone(), table)?, ColumnOrder::new(&self.child, table));
             (writer.queue, writer.erases) = (std::mem::take(queue), removal.erases);
             let deletes = action == Action::Cascade && new.is_none();
             let mode = if deletes { LockMode::FOR_UPDATE } else { LockMode::FOR_NO_KEY_UPDATE };
-            let assigned = self.key.columns.iter().map(|id| self.child.position(*id));
+            let assigned = self.key.columns.iter().map(|id| table.position_of(&self.child, *id));
             writer.begin(cx, if deletes { Event::Delete } else { Event::Update }, assigned)?;
             self.for_each_child(cx, visible, old, mode, &mut |cx, id, row| {
-                let mut changed = (!deletes).then(|| self.changed_child(cx, action, new, row)).transpose()?;
+                let changed = (!deletes).then(|| self.changed_child(cx, action, new, row)).transpose()?;
+                let (row, mut changed) = (&*order.convert(row), changed.map(|it| order.convert(&it).into_owned()));
                 let before = (!self.child.triggers.is_empty()).then(|| cx.txn.refreshed(&cx.snapshot));
                 if !writer.before_row(cx, Some(row), changed.as_deref_mut())? {
                     return Ok(());
@@ -197,7 +204,10 @@ impl Link {
         reader.within(partitions);
         let lookups =
             table.indexes.iter().filter(|index| index.predicate.is_none() && index.is_ordered()).map(|index| {
-                let usable = leading_keys(index, columns).take_while(|at| self.casts[*at].is_none());
+                let is_usable = |(at, key): &(usize, &IndexKey)| {
+                    self.casts[*at].is_none() && key.order.for_equality() == self.collation(*at)
+                };
+                let usable = leading_keys(index, columns).zip(&index.keys).take_while(is_usable).map(|(at, _)| at);
                 (index, usable.map(|at| parent[at].clone()).collect::<Vec<_>>())
             });
         match lookups.max_by_key(|(_, equal)| equal.len()) {
@@ -211,7 +221,7 @@ impl Link {
         let mut row = vec![Value::Null; self.child.columns.len()];
         while let Some(id) = reader.next(cx.txn, &mut row)? {
             cx.check_interrupts()?;
-            if self.parent_values(cx, &row)? == parent {
+            if self.refers_to(cx, &row, parent)? {
                 return Ok(Some(id));
             }
         }
@@ -240,7 +250,7 @@ impl Link {
                 cx.txn.has_changed(&cx.snapshot, storage, &id.to_be_bytes())?;
             }
             if let Some(row) = fetch(cx.txn, &Snapshot::latest(), table, id)?
-                && self.parent_values(cx, &row)? == parent
+                && self.refers_to(cx, &row, parent)?
             {
                 visit(cx, id, &row)?;
             }

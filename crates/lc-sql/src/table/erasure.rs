@@ -11,10 +11,12 @@ use lc_sql_types::{KeyOrder, Result, Value, encode_key};
 use super::foreign_key::values_of;
 use super::key::{EntryKey, row_id};
 use super::reader::for_each_stored;
+use super::routed::ColumnOrder;
 use super::writer::encode;
 use super::{RowId, row_storage, rules};
 use crate::context::Context;
-use crate::schema::{Action, ColumnId, ForeignKey, Index, IndexKey, KeySource, Oid, Schema, Table};
+use crate::ddl::with_sources;
+use crate::schema::{Action, ColumnId, ForeignKey, Index, IndexKey, KeySource, Object, Oid, Schema, Table, encoding};
 
 /// What a restore must change in a backup's maps.
 #[derive(Default, Debug)]
@@ -25,7 +27,7 @@ pub struct RowErasure {
     pub rows: u64,
 }
 
-/// The new state of a row or of one of its index entries.
+/// The new state of a row, of one of its index entries, or of a descriptor.
 #[derive(Debug)]
 pub struct MapEdit {
     /// The map.
@@ -35,17 +37,26 @@ pub struct MapEdit {
     /// `None` removes the key.
     pub value: Option<Vec<u8>>,
     /// The map and the key of the row.
-    pub row: (StorageId, [u8; 8]),
+    pub row: (StorageId, Vec<u8>),
 }
 
 /// A row is known by its id, and by its primary key, which survives rewrites and moves. The key's table and columns are
 /// known both by their names and by their ids, so that a table which was renamed or created again is found too.
 pub(super) fn names(schema: &Schema, table: &Table, id: RowId, row: &[Value]) -> Vec<Vec<u8>> {
+    let mut names = names_in(schema, table, id, row);
+    // A row can move to any partition of the same root, and keeps the number in its id.
+    if let Some(root) = schema.with_ancestors(table.oid).skip(1).last() {
+        names.extend(names_in(schema, root, Partition::MAIN.row(id), &ColumnOrder::new(table, root).convert(row)));
+    }
+    names
+}
+
+fn names_in(schema: &Schema, table: &Table, id: RowId, row: &[Value]) -> Vec<Vec<u8>> {
     let grant_id = table.grant_id.to_be_bytes();
-    let by_row = [b"r", &grant_id[..], &table.created_ms.to_be_bytes(), &id.to_be_bytes()].concat();
+    let mut names = vec![[b"r", &grant_id[..], &table.created_ms.to_be_bytes(), &id.to_be_bytes()].concat()];
     let mut columns: Vec<_> = table.key_columns().collect();
     if columns.is_empty() {
-        return vec![by_row];
+        return names;
     }
     columns.sort_unstable();
     let namespace = schema.namespace(table.namespace).map_or("", |it| &it.name);
@@ -53,7 +64,8 @@ pub(super) fn names(schema: &Schema, table: &Table, id: RowId, row: &[Value]) ->
     let words: Vec<u8> = words.flat_map(|word| word.bytes().chain([0])).chain([0]).collect();
     let ids: Vec<u8> = columns.iter().flat_map(|id| u32::from(*id).to_be_bytes()).chain([0xff; 4]).collect();
     let key = key_of(&values_of(table, &columns, row));
-    vec![by_row, [b"n", &words[..], &key].concat(), [b"i", &grant_id[..], &ids, &key].concat()]
+    names.extend([[b"n", &words[..], &key].concat(), [b"i", &grant_id[..], &ids, &key].concat()]);
+    names
 }
 
 fn key_of(values: &[Value]) -> Vec<u8> {
@@ -83,9 +95,11 @@ pub(crate) fn leave_out_erased(
         })?;
         parents.push((table, removed));
     }
-    while let Some((parent, removed)) = parents.pop() {
-        for (child, _, key) in schema.references_to(parent.oid).filter(|_| !removed.is_empty()) {
-            let keys = removed.iter().map(|row| values_of(parent, &key.parent_columns, row));
+    while let Some((table, removed)) = parents.pop() {
+        for (child, _, key) in schema.references_to_rows(table.oid).filter(|_| !removed.is_empty()) {
+            let parent = schema.table(key.parent).unwrap_or(table);
+            let order = ColumnOrder::new(table, parent);
+            let keys = removed.iter().map(|row| values_of(parent, &key.parent_columns, &order.convert(row)));
             let keys = keys.filter(|values| !values.iter().any(Value::is_null)).map(|values| key_of(&values)).collect();
             let remaining = remaining_parents(maps, (parent, key), changes.get(&parent.oid))?;
             let changed = changes.entry(child.oid).or_default();
@@ -97,7 +111,42 @@ pub(crate) fn leave_out_erased(
         erasure.rows += changed.values().filter(|row| row.is_none()).count() as u64;
         add_edits(cx, maps, table, changed, &mut erasure.edits)?;
     }
+    let changed = changes.iter().filter(|(_, rows)| !rows.is_empty()).map(|(oid, _)| *oid);
+    for view in materialized_from(&schema, changed.collect()) {
+        unpopulate(cx, maps, view, &mut erasure.edits)?;
+    }
     Ok(erasure)
+}
+
+/// The materialized views that may have copied rows of these tables.
+fn materialized_from(schema: &Schema, mut tables: BTreeSet<Oid>) -> Vec<&Arc<Table>> {
+    let mut found = Vec::new();
+    loop {
+        let has_copies = |table: &&Arc<Table>| {
+            let sources = table.materialized.iter().flat_map(|it| &it.view.sources);
+            let mut read = sources.flat_map(|source| with_sources(schema, source.relation));
+            !tables.contains(&table.oid) && read.any(|oid| tables.contains(&oid))
+        };
+        let Some(view) = schema.tables().find(has_copies) else { return found };
+        tables.insert(view.oid);
+        found.push(view);
+    }
+}
+
+/// Has the effect of `REFRESH MATERIALIZED VIEW ... WITH NO DATA`.
+fn unpopulate(cx: &mut Context, maps: &dyn StoredMaps, view: &Arc<Table>, edits: &mut Vec<MapEdit>) -> Result<()> {
+    let mut removed = BTreeMap::new();
+    for_each_stored(maps, view, view.partitions, |id, _| {
+        removed.insert(id, None);
+        Ok(())
+    })?;
+    add_edits(cx, maps, view, &removed, edits)?;
+    let mut empty = Table::clone(view);
+    empty.materialized.iter_mut().for_each(|it| it.is_populated = false);
+    let (storage, key) = (StorageId::SCHEMA, view.oid.to_be_bytes().to_vec());
+    let value = Some(encoding::encode(&Object::Table(empty.into())));
+    edits.push(MapEdit { storage, key: key.clone(), value, row: (storage, key) });
+    Ok(())
 }
 
 /// The keys that `SET DEFAULT` may refer to, with their partitions.
@@ -175,7 +224,12 @@ fn keeps_other_keys(schema: &Schema, table: &Table, key: &ForeignKey, (old, new)
         |other: &ForeignKey| other == key || !differ(&other.columns) || needs_no_parent(table, other, new);
     table.indexes.iter().filter(|index| index.is_constraining()).all(stays_unique)
         && table.foreign_keys().all(|(_, other)| keeps_parent(other))
-        && schema.references_to(table.oid).all(|(_, _, other)| !differ(&other.parent_columns))
+        && schema.with_ancestors(table.oid).all(|above| {
+            let referenced =
+                schema.references_to(above.oid).flat_map(|(_, _, other)| other.parent_columns.iter().copied());
+            let fixed = referenced.chain(above.partitioning.iter().flat_map(|it| it.columns()));
+            !differ(&Vec::from_iter(fixed.map(|id| table.id_of(above, id))))
+        })
 }
 
 /// The row after `SET NULL` or `SET DEFAULT`, if the key has such an action and the row's constraints allow it.
@@ -203,7 +257,7 @@ fn add_edits(
         storage,
         key: key.to_vec(),
         value,
-        row: (row_storage(table, id), id.to_be_bytes()),
+        row: (row_storage(table, id), id.to_be_bytes().into()),
     };
     for (at, index) in table.indexes.iter().enumerate().filter(|(_, index)| !index.is_invalid && !changed.is_empty()) {
         for storage in table.partitions.iter().map(|partition| index.storage.in_partition(partition)) {

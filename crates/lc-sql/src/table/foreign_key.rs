@@ -10,14 +10,14 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use lc_sql_txn::{Isolation, LockMode, LockName, LockWait, Partition, Partitions, StorageId};
-use lc_sql_types::{Cast, Coercion, Error, Result, Type, Value, bail, can_cast, error};
+use lc_sql_types::{Cast, Coercion, Collation, Error, Result, Type, Value, bail, can_cast, error};
 
 use super::attempt::{catch_up, enclosing};
 use super::key::encode_prefix;
 use super::partitions::restriction;
 use super::row_lock::key_share_partition;
 use super::unique::{find_entry, find_latest};
-use super::{Attempt, RowId, is_local, locked_schema, readable, row_count, violation};
+use super::{Attempt, RowId, is_local, locked_schema, readable, router, row_count, violation};
 use crate::access::{self, Use};
 use crate::context::Context;
 use crate::schema::{ColumnId, Constraint, ConstraintKind, ForeignKey, Index, Oid, Schema, Table};
@@ -30,10 +30,13 @@ const KEY_LOCKS_MAX: usize = 50_000;
 pub(super) struct Links(BTreeMap<Oid, Option<Link>>);
 
 /// A foreign key with its two tables.
+#[derive(Clone)]
 pub(super) struct Link {
     pub schema: Arc<Schema>,
     pub child: Arc<Table>,
     pub parent: Arc<Table>,
+    /// The table that the constraint names, of which `parent` may be a leaf.
+    referenced: Arc<Table>,
     pub oid: Oid,
     pub name: String,
     pub key: ForeignKey,
@@ -130,6 +133,7 @@ impl Link {
             schema: schema.clone(),
             child: child.clone(),
             parent: parent.clone(),
+            referenced: parent.clone(),
             oid,
             name: name.clone(),
             key: key.clone(),
@@ -143,11 +147,51 @@ impl Link {
         }))
     }
 
+    /// For a partitioned parent: the link to the leaf that would have a key, which it locks in `place`.
+    pub fn to_leaf(&self, cx: &mut Context, place: Partition, values: &[Value]) -> Result<Option<Link>> {
+        let (root, mut row) = (&self.parent, vec![Value::Null; self.parent.columns.len()]);
+        self.key.parent_columns.iter().zip(values).for_each(|(id, value)| row[root.position(*id)].clone_from(value));
+        let Some(router) = router(cx, &self.schema, root)? else { return Ok(None) };
+        let Some(oid) = router.find(cx, &row)?.map(|leaf| leaf.oid) else { return Ok(None) };
+        let mut schema = self.schema.clone();
+        if !self.is_validation {
+            cx.txn.lock_in(place, LockName::Object(oid), LockMode::RowShare, LockWait::Wait)?;
+            schema = locked_schema(cx)?;
+        }
+        let Some(leaf) = schema.table(oid).cloned() else { return Ok(None) };
+        let own = schema.part_in(&leaf, (root.oid, self.key.parent_index));
+        let index_position = leaf.indexes.iter().position(|index| Some(index.oid) == own);
+        let index_position = index_position.ok_or_else(|| Error::internal("a partition lacks a referenced index"))?;
+        let (Index { oid: parent_index, storage: index, .. }, mut key) =
+            (&leaf.indexes[index_position], self.key.clone());
+        key.parent_columns.iter_mut().for_each(|id| *id = leaf.id_of(root, *id));
+        (key.parent, key.parent_index) = (oid, *parent_index);
+        Ok(Some(Link { schema, index: *index, index_position, key, parent: leaf, ..self.clone() }))
+    }
+
+    /// The collation by which the parent's index compares one of the key's columns.
+    pub fn collation(&self, at: usize) -> Collation {
+        let mut keys = self.parent.indexes[self.index_position].keys.iter();
+        keys.find(|key| key.column() == Some(self.key.parent_columns[at]))
+            .map(|key| key.order.for_equality())
+            .unwrap_or_default()
+    }
+
+    /// Whether a child row refers to a key.
+    pub fn refers_to(&self, cx: &Context, row: &[Value], parent: &[Value]) -> Result<bool> {
+        let values = self.parent_values(cx, row)?;
+        Ok(values.iter().zip(parent).enumerate().all(|(at, (a, b))| self.collation(at).equals(a, b)))
+    }
+
     /// True if a child row needs no parent, or if its parent exists and is now locked.
     pub fn has_parent(&mut self, cx: &mut Context, child: Partition, row: &[Value], wait: LockWait) -> Result<bool> {
         let values = self.parent_values(cx, row)?;
         if values.iter().any(Value::is_null) {
             return Ok(!self.key.match_full || values.iter().all(Value::is_null));
+        } else if self.parent.is_partitioned() {
+            return self
+                .to_leaf(cx, child, &values)?
+                .map_or(Ok(false), |mut leaf| leaf.has_parent(cx, child, row, wait));
         }
         let (txn, key) = (cx.txn, self.parent_key(&values));
         // A child repeats its parent's key, so it must be within the parent's placement.
@@ -220,6 +264,13 @@ impl Link {
             return Ok(());
         }
         let values = self.parent_values(cx, row)?;
+        if self.parent.is_partitioned() {
+            let leaf = self.to_leaf(cx, child, &values)?;
+            return match leaf {
+                Some(mut leaf) => leaf.require_parent(cx, child, row),
+                None => Err(self.missing_parent(cx, row)),
+            };
+        }
         let all = self.parent_partitions(&values);
         let permitted = enclosing(cx, &self.schema, child, all)?;
         if !self.is_validation {
@@ -240,6 +291,9 @@ impl Link {
 
     /// The readable partition that has a parent key.
     pub fn locate_parent(&self, cx: &mut Context, likely: Partition, values: &[Value]) -> Result<Option<Partition>> {
+        if self.parent.is_partitioned() {
+            return self.to_leaf(cx, likely, values)?.map_or(Ok(None), |leaf| leaf.locate_parent(cx, likely, values));
+        }
         let partitions = readable(cx, self.parent_partitions(values))?;
         Ok(find_latest(cx.txn, self.index, partitions, likely, &self.parent_key(values))?.map(Partition::of_row))
     }
@@ -264,7 +318,7 @@ impl Link {
             "MATCH FULL does not allow mixing of null and nonnull key values.".to_owned()
         } else {
             let key = violation::column_key(cx, &self.child, &self.key.columns, &values);
-            format!("{key} is not present in table \"{}\".", self.parent.name)
+            format!("{key} is not present in table \"{}\".", self.referenced.name)
         };
         let (child, name) = (&self.child.name, &self.name);
         let error = error!(

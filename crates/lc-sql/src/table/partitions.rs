@@ -49,7 +49,7 @@ pub(super) fn within(schema: &Schema, candidates: Partitions, outer: Partition) 
 /// Names the rule that restricts a partition, as a clause of a message.
 pub(crate) fn restriction(schema: &Schema, partition: Partition) -> String {
     let Some((regions, placement)) = schema.regions().and_then(|it| Some((it, it.placement_of(partition)?))) else {
-        return "the placement of a partition excludes this region".to_owned();
+        return "the placement of a replication group excludes this region".to_owned();
     };
     let (home, placement) = (regions.home_of(partition), placement.join(", "));
     match regions.super_region_of(partition) {

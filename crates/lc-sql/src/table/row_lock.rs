@@ -80,7 +80,7 @@ pub(super) fn acquire(
     let mut partitions = Partitions::from(own);
     let is_locked_elsewhere = schema.regions().is_some() && table.region_column().is_none();
     if mode == LockMode::FOR_UPDATE && is_locked_elsewhere && txn.has_all_lock_modes()? {
-        for (child, _, key) in schema.references_to(table.oid) {
+        for (child, _, key) in schema.references_to_rows(table.oid) {
             partitions |= child_partitions(schema, child, key, own);
         }
     }

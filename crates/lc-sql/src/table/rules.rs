@@ -8,7 +8,7 @@ use lc_sql_txn::Format;
 use lc_sql_types::{Fields, Result, RuleSet, Type, Value};
 use parking_lot::RwLock;
 
-use super::{stale, violation};
+use super::{Bounds, Router, stale, violation};
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
 use crate::domain::{DomainChecks, conform};
@@ -50,6 +50,8 @@ pub(crate) struct RulesCache {
     tables: RwLock<BTreeMap<Oid, Arc<Rules>>>,
     pub domains: RwLock<BTreeMap<Oid, DomainChecks>>,
     pub fields: RwLock<BTreeMap<Oid, Fields>>,
+    pub(super) bounds: RwLock<BTreeMap<Oid, Arc<Bounds>>>,
+    pub(super) routers: RwLock<BTreeMap<Oid, Arc<Router>>>,
 }
 
 impl Clone for RulesCache {

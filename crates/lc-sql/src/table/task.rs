@@ -34,6 +34,8 @@ pub(super) enum Work {
         region: Partition,
     },
     FindRow,
+    /// Looks for a row outside the bounds of a partition.
+    FindMisplaced,
     /// Like `Rewrite`, but it skips the rows whose values cause an error, and tells whether there were any.
     Redo {
         into: Table,
@@ -80,7 +82,7 @@ variants! {
     Task { 1 Rows { table work }, 2 Children { constraint keys }, 3 Restore { database time_ms copies }, 4 Backfill { index position } }
     Work {
         1 BuildIndex(it), 2 CompareKeys(it), 3 Rewrite { into changes }, 4 NotNull(it), 5 Validate(it),
-        6 FindLabel { ty region }, 7 FindRow, 8 Redo { into changes }
+        6 FindLabel { ty region }, 7 FindRow, 8 Redo { into changes }, 9 FindMisplaced
     }
 }
 

@@ -71,9 +71,9 @@ impl Writer {
     /// Announces a kind of change, and fires its `BEFORE` triggers for the statement unless that has happened.
     pub fn begin(&mut self, cx: &mut Context, event: Event, assigned: impl Iterator<Item = usize>) -> Result<()> {
         if cx.session.code.is_running() && event != Event::Insert {
-            cx.session.code.count_change(self.table.oid);
+            cx.session.code.count_change(self.schema.root_of(self.table.oid));
         }
-        if self.table.triggers.is_empty() {
+        if self.table.triggers.is_empty() && !self.table.is_partitioned() {
             return Ok(());
         } else if event == Event::Update {
             self.assigned = assigned.map(|at| self.table.columns[at].id).collect();
@@ -98,8 +98,12 @@ impl Writer {
 
     /// Fires the `BEFORE` or `INSTEAD OF` triggers of a row. They can change the new row. False if one has skipped it.
     #[inline]
-    pub fn before_row(&self, cx: &mut Context, old: Option<&[Value]>, new: Option<&mut [Value]>) -> Result<bool> {
-        if self.table.triggers.is_empty() { Ok(true) } else { self.fire_before_row(cx, old, new) }
+    pub fn before_row(&mut self, cx: &mut Context, old: Option<&[Value]>, new: Option<&mut [Value]>) -> Result<bool> {
+        match self.routing() {
+            Some(router) => self.before_routed_row(cx, &router, old, new),
+            None if self.table.triggers.is_empty() => Ok(true),
+            None => self.fire_before_row(cx, old, new),
+        }
     }
 
     fn fire_before_row(&self, cx: &mut Context, old: Option<&[Value]>, mut new: Option<&mut [Value]>) -> Result<bool> {
@@ -148,7 +152,9 @@ impl Writer {
             if trigger.events.contains(&event) {
                 is_kept = [is_kept[0] || trigger.old_table.is_some(), is_kept[1] || trigger.new_table.is_some()];
             }
-            if trigger.applies(cx, (Timing::After, event, true), &self.assigned)
+            // Each leaf has its own copy of a trigger for rows.
+            if !self.table.is_partitioned()
+                && trigger.applies(cx, (Timing::After, event, true), &self.assigned)
                 && self.meets_condition(cx, at, old, new)?
             {
                 let row = RowEvent { old: old.map(<[_]>::to_vec), new: new.map(<[_]>::to_vec), partition };

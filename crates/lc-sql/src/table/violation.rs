@@ -74,7 +74,7 @@ pub(super) fn column_key(cx: &Context, table: &Table, columns: &[ColumnId], valu
     format!("Key ({})=({})", names.join(", "), texts.join(", "))
 }
 
-fn with_row(cx: &Context, table: &Table, row: &[Value], error: Error) -> Error {
+pub(super) fn with_row(cx: &Context, table: &Table, row: &[Value], error: Error) -> Error {
     let texts = table.columns.iter().zip(row).map(|(column, value)| {
         let text = text(cx, value, column.ty);
         let shown = crate::ddl::clip(&text, VALUE_BYTES_MAX);
@@ -83,6 +83,6 @@ fn with_row(cx: &Context, table: &Table, row: &[Value], error: Error) -> Error {
     in_table(cx, table, error.with_detail(format!("Failing row contains ({}).", texts.collect::<Vec<_>>().join(", "))))
 }
 
-fn text(cx: &Context, value: &Value, ty: Type) -> String {
+pub(super) fn text(cx: &Context, value: &Value, ty: Type) -> String {
     if value.is_null() { "null".to_owned() } else { value.to_text(ty, cx).unwrap_or_default() }
 }

@@ -1,5 +1,6 @@
 //! Inserts, updates and deletes rows together with their index entries.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_sql_txn::{
@@ -13,25 +14,36 @@ use super::check_queue::{Check, CheckKind, Queue};
 use super::checks;
 use super::children::Removal;
 use super::exclusion::{self, Exclusion};
-use super::foreign_key::{Links, values_of};
+use super::foreign_key::Links;
 use super::key::EntryKey;
 use super::partitions::is_within;
+use super::routed::Leaf;
 use super::scanned_keys::ScannedIndex;
 use super::unique::UniqueKey;
 use super::{
-    Attempt, RowId, Rules, batched, enter, erasure, fetch, is_wide, locked_schema, request_rerun, require_readable,
-    require_same_table, rerunnable, row_lock, row_storage, rules, stale, update_mode, violation,
+    Attempt, Router, RowId, Rules, batched, enter, erasure, fetch, is_wide, locked_schema, request_rerun,
+    require_readable, require_same_table, rerunnable, router, row_lock, row_storage, rules, stale, update_mode,
+    violation,
 };
 use crate::access::{self, Use};
 use crate::context::Context;
 use crate::plan::identical;
-use crate::schema::{ColumnId, Index, IndexPhase, Schema, Table};
+use crate::schema::{ColumnId, Index, IndexPhase, Oid, Schema, Table};
 
 /// The columns that a statement sets to a new result of `gen_random_uuid()` in every row.
 #[derive(Clone, Default)]
 pub(crate) struct Random {
     pub inserted: Vec<ColumnId>,
     pub updated: Vec<ColumnId>,
+}
+
+/// The indexes whose violation is a conflict for `ON CONFLICT`.
+#[derive(Clone)]
+pub(crate) enum Arbiters {
+    /// Also those that only a partition has.
+    All,
+    /// By their positions.
+    Named(Vec<usize>),
 }
 
 /// Changes one table for one statement. The caller has locked the rows that it updates or deletes.
@@ -46,10 +58,17 @@ pub(crate) struct Writer {
     pub random: Random,
     /// Whether restores must leave out the rows that it deletes.
     pub erases: bool,
+    /// Its updates may not move a row to another leaf.
+    pub is_upsert: bool,
+    /// Set if the table has or is a partition, unless the writer of an ancestor has routed the rows.
+    pub(super) router: Option<Arc<Router>>,
+    pub(super) leaves: BTreeMap<Oid, Leaf>,
+    /// That ancestor.
+    pub(super) named: Option<Oid>,
     /// The partitions in which the table is locked.
     entered: Partitions,
     pub(super) rules: Arc<Rules>,
-    /// The columns that an update names, if the table has triggers.
+    /// The columns that an update names, if the table has triggers or partitions.
     pub(super) assigned: Vec<ColumnId>,
     key: EntryKey,
     old_key: EntryKey,
@@ -67,7 +86,11 @@ impl Writer {
         Self::in_schema(cx, schema.clone(), latest.unwrap_or(table))
     }
 
-    pub(super) fn in_schema(cx: &mut Context, mut schema: Arc<Schema>, table: &Arc<Table>) -> Result<Self> {
+    pub(super) fn in_schema(cx: &mut Context, schema: Arc<Schema>, table: &Arc<Table>) -> Result<Self> {
+        Ok(Self { router: router(cx, &schema, table)?, ..Self::unrouted(cx, schema, table)? })
+    }
+
+    pub(super) fn unrouted(cx: &mut Context, mut schema: Arc<Schema>, table: &Arc<Table>) -> Result<Self> {
         let (rules, mut table) = (rules(cx, table)?, table.clone());
         if stale::must_invalidate(&table, &rules) {
             stale::invalidate_all(cx, &mut schema, &mut table, &rules)?;
@@ -85,6 +108,10 @@ impl Writer {
             bulk: Bulk::No,
             random: Random::default(),
             erases: false,
+            is_upsert: false,
+            router: None,
+            leaves: BTreeMap::new(),
+            named: None,
             key: EntryKey::default(),
             old_key: EntryKey::default(),
             encoded: Vec::new(),
@@ -92,7 +119,16 @@ impl Writer {
     }
 
     pub fn insert(&mut self, cx: &mut Context, row: &mut [Value]) -> Result<RowId> {
-        let id = self.place(cx, row)?.row(cx.txn.next_row_id()?);
+        match self.routing() {
+            Some(router) => self.insert_routed(cx, &router, row),
+            None => self.insert_as(cx, row, None),
+        }
+    }
+
+    /// A row that comes from another leaf keeps the number in its `former` id, so that `ERASE` finds its old versions.
+    pub(super) fn insert_as(&mut self, cx: &mut Context, row: &mut [Value], former: Option<RowId>) -> Result<RowId> {
+        let partition = self.place(cx, row)?;
+        let id = partition.row(former.map_or_else(|| cx.txn.next_row_id(), Ok)?);
         let row_bytes = encode(&self.table, row, &mut self.encoded).len();
         self.make_space(cx, row_bytes)?;
         cx.txn.put(row_storage(&self.table, id), &id.to_be_bytes(), &self.encoded)?;
@@ -125,15 +161,22 @@ impl Writer {
             }
             cx.txn.undo_statement(&start)?;
             (self.table, self.schema, self.bulk) = before;
-            self.links = Links::default();
+            (self.links, self.leaves) = Default::default();
             self.queue.truncate(queued);
-            require_same_table(&self.schema, &*locked_schema(cx)?, self.table.oid)?;
+            let latest = locked_schema(cx)?;
+            self.schema
+                .with_partitions(self.table.oid)
+                .iter()
+                .try_for_each(|it| require_same_table(&self.schema, &latest, it.oid))?;
             cx.check_interrupts()?;
         }
     }
 
     /// Returns the row's id, which changes if the row moves to another partition.
     pub fn update(&mut self, cx: &mut Context, old_id: RowId, old: &[Value], new: &mut [Value]) -> Result<RowId> {
+        if let Some(router) = self.routing() {
+            return self.update_routed(cx, &router, (old_id, old), new);
+        }
         let (from, to, mut id) = (Partition::of_row(old_id), self.place(cx, new)?, old_id);
         self.enter(cx, from)?;
         // The caller knows no generated values, and an upsert locks its row before it has any new values.
@@ -168,16 +211,30 @@ impl Writer {
                 self.add_entry(cx, at, id, new, is_wide)?;
             }
         }
-        self.queue_children(cx, (from, old), Some((to, new)))?;
+        self.queue_children(cx, (from, old), Some((to, new)), self.table.oid)?;
         self.check_parents(cx, id, (from == to).then_some(old), new)?;
         self.after_row(cx, to, Some(old), Some(new)).map(|()| id)
     }
 
     pub fn delete(&mut self, cx: &mut Context, id: RowId, old: &[Value]) -> Result<()> {
+        match self.routing() {
+            Some(router) => self.delete_routed(cx, &router, id, old),
+            None => self.remove(cx, id, old, None),
+        }
+    }
+
+    /// Deletes a row that an update takes to another leaf.
+    pub(super) fn move_out(&mut self, cx: &mut Context, id: RowId, old: &[Value], new: &[Value]) -> Result<()> {
+        self.enter(cx, Partition::of_row(id))?;
+        row_lock::acquire(cx.txn, &self.schema, &self.table, id, LockMode::FOR_UPDATE, LockWait::Wait)?;
+        self.remove(cx, id, old, Some(new))
+    }
+
+    fn remove(&mut self, cx: &mut Context, id: RowId, old: &[Value], moved: Option<&[Value]>) -> Result<()> {
         let partition = Partition::of_row(id);
         self.enter(cx, partition)?;
         self.table.note_lost_key(cx.txn, (row_storage(&self.table, id), id), old, None)?;
-        if self.erases {
+        if self.erases && moved.is_none() {
             let names = erasure::names(&self.schema, &self.table, id, old);
             names.iter().try_for_each(|name| cx.txn.put(StorageId::ERASED.in_partition(partition), name, &[]))?;
         }
@@ -187,7 +244,12 @@ impl Writer {
             self.old_key.set(cx, index, rules, id, old)?;
             remove_entry(cx.txn, index, id, &self.old_key)?;
         }
-        self.queue_children(cx, (partition, old), None)?;
+        self.queue_children(
+            cx,
+            (partition, old),
+            moved.map(|new| (partition, new)),
+            self.named.unwrap_or(self.table.oid),
+        )?;
         self.after_row(cx, partition, Some(old), None)
     }
 
@@ -204,6 +266,7 @@ impl Writer {
     /// Completes a new row, and locks the table in the row's partition.
     fn place(&mut self, cx: &mut Context, row: &mut [Value]) -> Result<Partition> {
         self.rules.complete(cx, &self.table, row)?;
+        self.router.iter().try_for_each(|router| router.check(cx, row))?;
         let partition = self.table.partition_of_row(row)?;
         if cx.session.code.is_running() {
             crate::code::require_placement(cx, &self.table, partition)?;
@@ -214,6 +277,9 @@ impl Writer {
     fn enter(&mut self, cx: &mut Context, partition: Partition) -> Result<()> {
         if !self.entered.contains(partition) {
             require_readable(cx, &self.table, partition.into())?;
+            self.named
+                .iter()
+                .try_for_each(|oid| enter(cx, &self.schema, *oid, partition, LockMode::RowExclusive).map(drop))?;
             self.schema = enter(cx, &self.schema, self.table.oid, partition, LockMode::RowExclusive)?;
             access::note(cx, &self.table, partition.into(), Use::Write);
             self.entered.insert(partition);
@@ -226,19 +292,21 @@ impl Writer {
         checks::end_statement(cx, std::mem::take(&mut self.queue))
     }
 
-    /// The row with which `row` conflicts in one of the indexes at the positions `arbiters`. Without a conflict, the
+    /// The row with which `row` conflicts in one of the `arbiters`. Without a conflict, the
     /// keys stay locked, so that an insert succeeds. Only `for_update` locks the row and returns its values.
     pub fn find_conflict(
         &mut self,
         cx: &mut Context,
         row: &mut [Value],
-        arbiters: &[usize],
+        arbiters: &Arbiters,
         snapshot: &Snapshot,
         for_update: bool,
     ) -> Result<Option<(RowId, Vec<Value>)>> {
+        if let Some(router) = self.routing() {
+            return self.find_routed_conflict(cx, &router, row, (arbiters, snapshot, for_update));
+        }
         let partition = self.place(cx, row)?;
-        for &at in arbiters {
-            let index = &self.table.indexes[at];
+        for (at, index) in self.table.indexes.iter().enumerate().filter(|(at, index)| arbiters.include(*at, index)) {
             if index.deferrable {
                 let message =
                     "ON CONFLICT does not support deferrable unique constraints/exclusion constraints as arbiters";
@@ -342,22 +410,28 @@ impl Writer {
         Ok(())
     }
 
+    /// The `new` row is still a row of the table `within`. For a reference to any other, it is gone.
     fn queue_children(
         &mut self,
         cx: &mut Context,
         (from, old): (Partition, &[Value]),
         new: Option<(Partition, &[Value])>,
+        within: Oid,
     ) -> Result<()> {
-        for (_, constraint, key) in self.schema.references_to(self.table.oid) {
-            let mut positions = key.parent_columns.iter().map(|column| self.table.position(*column));
-            if positions.clone().any(|at| old[at].is_null()) || self.skips_foreign_keys(cx) {
+        for (child, constraint, key) in self.schema.references_to_rows(self.table.oid) {
+            let ancestor = self.schema.table(key.parent).filter(|it| it.oid != self.table.oid);
+            let position =
+                |id: &ColumnId| ancestor.map_or(self.table.position(*id), |it| self.table.position_of(it, *id));
+            let mut positions = key.parent_columns.iter().map(position);
+            if child.is_partitioned() || positions.clone().any(|at| old[at].is_null()) || self.skips_foreign_keys(cx) {
                 continue;
             }
+            let new = new.filter(|_| self.schema.with_ancestors(within).any(|it| it.oid == key.parent));
             let kept_in = new.filter(|(_, new)| positions.all(|at| identical(&old[at], &new[at]))).map(|(to, _)| to);
             if kept_in.is_some_and(|to| is_within(&self.schema, from, to)) {
                 continue;
             }
-            let values = |row| values_of(&self.table, &key.parent_columns, row);
+            let values = |row: &[Value]| key.parent_columns.iter().map(|id| row[position(id)].clone()).collect();
             let removal =
                 Removal { old: values(old), new: new.map(|(_, new)| values(new)), from, kept_in, erases: self.erases };
             if self.schema.regions().is_some() {
@@ -367,6 +441,15 @@ impl Writer {
             self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Parent(removal) })?;
         }
         Ok(())
+    }
+}
+
+impl Arbiters {
+    fn include(&self, position: usize, index: &Index) -> bool {
+        match self {
+            Arbiters::All => index.is_constraining() && index.is_ready(),
+            Arbiters::Named(positions) => positions.contains(&position),
+        }
     }
 }
 

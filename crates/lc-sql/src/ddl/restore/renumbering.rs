@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_sql_txn::Partitions;
-use lc_sql_types::{Result, Type, Value};
+use lc_sql_types::{Collation, Result, Type, Value};
 
 use super::Selection;
 use crate::context::Context;
@@ -56,6 +56,12 @@ impl Renumbering {
         }
     }
 
+    fn change_collation(&self, collation: &mut Collation) {
+        if let Some(oid) = collation.object().and_then(|oid| self.oids.get(&oid)) {
+            *collation = collation.of_object(*oid);
+        }
+    }
+
     fn change_function(&self, function: &mut Function) {
         let state = if let Body::Aggregate(it) = &mut function.body { Some(&mut it.state) } else { None };
         for declared in function.parameters.iter_mut().map(|it| &mut it.ty).chain([&mut function.result]).chain(state) {
@@ -84,6 +90,7 @@ impl Renumbering {
         for column in new.columns_mut() {
             column.domain.iter_mut().chain([&mut column.ty]).for_each(|ty| self.change_type(ty));
             column.missing = Value::Null;
+            self.change_collation(&mut column.collation);
             if let ColumnDefault::Identity { sequence, .. } = &mut column.default {
                 self.change(sequence);
             }
@@ -105,7 +112,8 @@ impl Renumbering {
             | Object::Regions(_)
             | Object::View(_)
             | Object::Composite(_)
-            | Object::Extension(_) => {}
+            | Object::Extension(_)
+            | Object::Collation(_) => {}
         }
         Ok(new)
     }
@@ -113,9 +121,15 @@ impl Renumbering {
     fn change_parts(&self, cx: &Context, table: &mut Table) -> Result<()> {
         (table.partitions, table.rewrites) = (Partitions::MAIN, Vec::new());
         table.storages_mut().try_for_each(|storage| cx.txn.create_storage().map(|new| *storage = new))?;
-        for index in &mut table.indexes {
-            self.change(&mut index.oid);
-            index.keys.iter_mut().for_each(|key| self.change_type(&mut key.ty));
+        table.indexes.iter_mut().for_each(|index| self.change(&mut index.oid));
+        let keys = table.indexes.iter_mut().flat_map(|it| &mut it.keys);
+        for key in keys.chain(table.partitioning.iter_mut().flat_map(|it| &mut it.keys)) {
+            self.change_type(&mut key.ty);
+            self.change_collation(&mut key.collation);
+        }
+        if let Some(of) = &mut table.partition_of {
+            let parts = of.inherited.iter_mut().flat_map(|(own, of_parent)| [own, of_parent]);
+            parts.chain([&mut of.parent]).for_each(|oid| self.change(oid));
         }
         for constraint in &mut table.constraints {
             self.change(&mut constraint.oid);
@@ -138,11 +152,28 @@ impl Renumbering {
             if column.ty.base().is_reg() || column.ty.base().is_row() {
                 return Some(self.oids.iter().map(|(old, new)| (i64::from(*old), i64::from(*new))).collect());
             }
-            let then = old.enum_type(column.ty.base().oid())?;
-            let now = new.enum_type(*self.oids.get(&then.oid)?)?;
-            let rank = |label: &str| now.labels.iter().find(|it| it.label == label).map(|it| it.rank);
-            Some(then.labels.iter().filter_map(|it| Some((it.rank, rank(&it.label)?))).collect())
+            self.ranks(old, new, column.ty)
         };
         table.columns.iter().filter_map(|column| Some((column.id, pairs(column)?))).collect()
+    }
+
+    fn ranks(&self, old: &Schema, new: &Schema, ty: Type) -> Option<Vec<(i64, i64)>> {
+        let then = old.enum_type(ty.base().oid())?;
+        let now = new.enum_type(*self.oids.get(&then.oid)?)?;
+        let rank = |label: &str| now.labels.iter().find(|it| it.label == label).map(|it| it.rank);
+        Some(then.labels.iter().filter_map(|it| Some((it.rank, rank(&it.label)?))).collect())
+    }
+
+    /// Gives the labels in the bounds of a partition's `copy` their new ranks. Only those of regions can differ.
+    pub fn change_bound(&self, old: &Schema, new: &Schema, original: &Table, copy: &mut Table) {
+        let Some(partitioning) = original.parent().and_then(|parent| old.table(parent)?.partitioning.as_ref()) else {
+            return;
+        };
+        for (key, value) in copy.partition_of.iter_mut().flat_map(|it| it.bound.values_mut()) {
+            let ranks = self.ranks(old, new, partitioning.keys[key].ty).unwrap_or_default();
+            if let Some((_, rank)) = ranks.into_iter().find(|(rank, _)| *value == Value::Int(*rank)) {
+                *value = Value::Int(rank);
+            }
+        }
     }
 }

@@ -80,6 +80,10 @@ impl Restore {
         lookup::check_database(cx, name)?;
         let found = self.old.find_relation(cx.session.search_path(), name.schema.as_deref(), &name.name);
         let old = match found.filter(|it| !is_temporary(&self.old, it.namespace())) {
+            Some(Relation::Table(old)) if old.is_partitioned() => {
+                return Err(Error::unsupported("RESTORE TABLE of a partitioned table")
+                    .with_hint("Restore its partitions, or use RESTORE DATABASE."));
+            }
             Some(Relation::Table(old)) if old.materialized.is_none() => old,
             Some(_) => bail!(WRONG_OBJECT_TYPE, "\"{}\" was not a table at that time", name.name),
             None => bail!(UNDEFINED_TABLE, "table \"{}\" did not exist at that time", name.name),
@@ -102,6 +106,8 @@ impl Restore {
             old.columns.iter().filter_map(|it| it.ty.definition()).chain(old.triggers.iter().map(|it| it.function)),
         );
         needed.extend(old.indexes.iter().flat_map(|index| self.old.extensions_of(index)));
+        let collations = old.indexes.iter().flat_map(|it| &it.keys).map(|key| key.collation);
+        needed.extend(collations.chain(old.columns.iter().map(|it| it.collation)).filter_map(|it| it.object()));
         needed.extend(text::queries_mut(&mut object).into_iter().flat_map(|it| it.objects.clone()));
         needed.extend(text::expressions_mut(&mut object).into_iter().flat_map(|it| it.objects.clone()));
         selection.add(cx, object, (NEW_NAMESPACE, &into.name))?;
@@ -294,7 +300,7 @@ fn lifts_restriction(why: &str) -> Error {
 
 /// The parents have changed since, and a copy must not keep them from being deleted.
 fn without_other_parents(cx: &mut Context, table: &Table) -> Table {
-    let mut table = table.clone();
+    let mut table = Table { partition_of: None, ..table.clone() };
     let oid = table.oid;
     let is_to_other = |kind: &ConstraintKind| matches!(kind, ConstraintKind::ForeignKey(key) if key.parent != oid);
     for constraint in table.constraints.extract_if(.., |it| is_to_other(&it.kind)) {

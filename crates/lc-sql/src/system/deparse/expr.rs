@@ -77,11 +77,9 @@ impl Printer<'_> {
             }
             ExprKind::Collate { collation, .. } => {
                 let term = self.settle(terms.remove(0), Type::TEXT);
-                self.compound(
-                    format!("{} COLLATE {}", self.operand(&term), quote_ident(&collation.name)),
-                    term.ty,
-                    Form::Open,
-                )
+                let name =
+                    crate::system::names::collation_name(self.cx, crate::bind::find_collation(self.cx, collation)?);
+                self.compound(format!("{} COLLATE {name}", self.operand(&term)), term.ty, Form::Open)
             }
             ExprKind::Field { field, .. } => {
                 let field = field.as_deref().map_or("*".into(), quote_ident);

@@ -192,7 +192,10 @@ impl Printer<'_> {
                     let name = view.map_or(Some(&*column.name), |view| view.source_name(relation.oid(), column.id))?;
                     Some((name.to_owned(), column_term(column)))
                 });
-                (names::relation_name(self.cx, relation), columns.collect())
+                (
+                    super::when(table.name.is_only, "ONLY ").to_owned() + &names::relation_name(self.cx, relation),
+                    columns.collect(),
+                )
             }
         };
         let alias = self.expose(columns, table.alias.as_ref(), false)?;

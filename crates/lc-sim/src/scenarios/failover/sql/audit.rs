@@ -32,6 +32,7 @@ impl Client {
         self.check("balances", accounts == expected, || format!("{accounts:?}, but the transfers give {expected:?}"));
         let cards = self.indexed_rows("cards", ["id", "slot"])?;
         self.check("snapshots", cards.len() as u64 == CARDS, || format!("the cards are {cards:?}"));
+        self.check_terms(&cards)?;
         let tickets = self.query("SELECT number FROM tickets ORDER BY number")?.concat();
         self.check("serializability", tickets.iter().copied().eq(0..tickets.len() as i64), || format!("{tickets:?}"));
         let reports = self.query("SELECT count(*) FROM reports; COMMIT")?;
@@ -53,6 +54,19 @@ impl Client {
             self.check("indexes", found == rows, || format!("{table} by {column}: {found:?} instead of {rows:?}"));
         }
         Ok(rows)
+    }
+
+    /// The inverted index finds all cards by the term that they share, and some by a term of their own.
+    fn check_terms(&mut self, cards: &Rows) -> Result<()> {
+        let chosen = cards.get(self.fiber.below(CARDS) as usize).into_iter().flatten();
+        for term in [&0].into_iter().chain(chosen) {
+            let mut found =
+                self.query(&format!("SELECT id, slot FROM cards WHERE ARRAY[0, slot, id] @> ARRAY[{term}]"))?;
+            found.sort();
+            let expected = Vec::from_iter(cards.iter().filter(|card| *term == 0 || card.contains(term)).cloned());
+            self.check("indexes", found == expected, || format!("term {term}: {found:?} instead of {expected:?}"));
+        }
+        Ok(())
     }
 
     /// In the settled cluster, no lock is left, and every node shows exactly the acknowledged transfers.

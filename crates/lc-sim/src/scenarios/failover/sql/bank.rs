@@ -51,7 +51,10 @@ impl Client {
              CREATE INDEX by_balance ON accounts (balance); \
              CREATE TABLE transfers (id int PRIMARY KEY, payer int REFERENCES accounts, payee int, amount int); \
              CREATE TABLE cards (id serial PRIMARY KEY, slot int UNIQUE); \
-             CREATE TABLE tickets (number int); \
+             CREATE INDEX by_terms ON cards USING gin ((ARRAY[0, slot, id])); \
+             CREATE TABLE tickets (number int) PARTITION BY HASH (number); \
+             CREATE TABLE some_tickets PARTITION OF tickets FOR VALUES WITH (MODULUS 2, REMAINDER 0); \
+             CREATE TABLE other_tickets PARTITION OF tickets FOR VALUES WITH (MODULUS 2, REMAINDER 1); \
              CREATE TABLE reports (id int PRIMARY KEY, body text); \
              INSERT INTO accounts SELECT n, 0 FROM generate_series(1, {ACCOUNTS}) n; \
              INSERT INTO cards (slot) SELECT n FROM generate_series(1, {CARDS}) n; {}",

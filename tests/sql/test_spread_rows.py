@@ -1,4 +1,4 @@
-"""Scripts have PostgreSQL's outcomes when their tables are spread over partitions."""
+"""Scripts have PostgreSQL's outcomes when their tables are spread over regions."""
 
 import random
 import re

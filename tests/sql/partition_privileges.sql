@@ -1,0 +1,25 @@
+-- Privileges and policies are those of the table that a statement names.
+CREATE ROLE partition_reader;
+CREATE TABLE notes (k int, author text) PARTITION BY LIST (k);
+CREATE TABLE notes_1 (author text, k int);
+ALTER TABLE notes ATTACH PARTITION notes_1 DEFAULT;
+INSERT INTO notes VALUES (1, 'partition_reader'), (2, 'other');
+ALTER TABLE notes ENABLE ROW LEVEL SECURITY;
+CREATE POLICY own ON notes USING (author = current_user);
+GRANT SELECT, INSERT, TRUNCATE ON notes TO partition_reader;
+GRANT CREATE ON SCHEMA public TO partition_reader;
+SET ROLE partition_reader;
+SELECT * FROM notes;
+SELECT * FROM notes_1;
+INSERT INTO notes VALUES (3, 'other');
+CREATE TABLE mine (LIKE notes);
+ALTER TABLE notes ATTACH PARTITION mine FOR VALUES IN (5);
+TRUNCATE notes;
+RESET ROLE;
+ALTER TABLE notes OWNER TO partition_reader;
+SET ROLE partition_reader;
+ALTER TABLE notes ADD COLUMN more int;
+RESET ROLE;
+DROP TABLE notes, mine;
+REVOKE CREATE ON SCHEMA public FROM partition_reader;
+DROP ROLE partition_reader;

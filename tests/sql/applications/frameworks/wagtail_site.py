@@ -27,8 +27,8 @@ settings.configure(
 django.setup()
 call_command("migrate", verbosity=0)
 
-from wagtail.models import Page  # noqa: E402
-from wagtail.search.query import Not, Phrase, PlainText  # noqa: E402
+from wagtail.models import Page
+from wagtail.search.query import Not, Phrase, PlainText
 
 home = Page.objects.get(depth=2)
 for title in ("Baking bread", "Breads of France", "Bread and baked beans, with more bread", "Running a bakery"):

@@ -287,3 +287,13 @@ SET CONSTRAINTS busy_pkey IMMEDIATE;
 ROLLBACK;
 CREATE TABLE busy_4 (a int NOT NULL, b int GENERATED ALWAYS AS (a * 3) STORED);
 ALTER TABLE busy ATTACH PARTITION busy_4 FOR VALUES IN (4);
+
+-- A referenced column can have an id that no column of the partition has.
+CREATE TABLE trimmed (gone int, id int PRIMARY KEY) PARTITION BY LIST (id);
+ALTER TABLE trimmed DROP gone;
+CREATE TABLE trimmed_all PARTITION OF trimmed DEFAULT;
+CREATE TABLE follower (id int REFERENCES trimmed ON DELETE CASCADE);
+INSERT INTO trimmed VALUES (1);
+INSERT INTO follower VALUES (1);
+DELETE FROM trimmed;
+SELECT * FROM follower;

@@ -127,13 +127,11 @@ impl CopyOut {
 
 fn plan_table(cx: &mut Context, name: &Name, columns: &[String]) -> Result<(Arc<Plan>, Arc<Table>)> {
     let table = match find_relation(cx, name)? {
-        Relation::Table(table) if table.is_partitioned() => {
-            let error = error!(WRONG_OBJECT_TYPE, "cannot copy from partitioned table \"{}\"", name.name);
-            return Err(error.with_hint("Try the COPY (SELECT ...) TO variant."));
-        }
-        Relation::Table(table) if table.materialized.is_none() => table.clone(),
-        _ => {
-            let error = error!(WRONG_OBJECT_TYPE, "cannot copy from non-table relation \"{}\"", name.name);
+        Relation::Table(table) if table.materialized.is_none() && !table.is_partitioned() => table.clone(),
+        other => {
+            let is_partitioned = matches!(other, Relation::Table(table) if table.is_partitioned());
+            let kind = if is_partitioned { "partitioned table" } else { "non-table relation" };
+            let error = error!(WRONG_OBJECT_TYPE, "cannot copy from {kind} \"{}\"", name.name);
             return Err(error.with_hint("Try the COPY (SELECT ...) TO variant."));
         }
     };

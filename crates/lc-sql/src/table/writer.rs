@@ -421,7 +421,7 @@ impl Writer {
         for (child, constraint, key) in self.schema.references_to_rows(self.table.oid) {
             let ancestor = self.schema.table(key.parent).filter(|it| it.oid != self.table.oid);
             let position =
-                |id: &ColumnId| ancestor.map_or(self.table.position(*id), |it| self.table.position_of(it, *id));
+                |id: &ColumnId| ancestor.map_or_else(|| self.table.position(*id), |it| self.table.position_of(it, *id));
             let mut positions = key.parent_columns.iter().map(position);
             if child.is_partitioned() || positions.clone().any(|at| old[at].is_null()) || self.skips_foreign_keys(cx) {
                 continue;

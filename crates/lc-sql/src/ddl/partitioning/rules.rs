@@ -15,8 +15,8 @@ pub(in crate::ddl) fn check(table: &Table) -> Result<()> {
     }
     let Some(partitioning) = &table.partitioning else { return Ok(()) };
     let has = |index: &Index, key: &IndexKey| {
-        let is_same = |own: &IndexKey| own.collation == key.collation;
-        key.column().is_some() && index.keys.iter().any(|own| own.source == key.source && is_same(own))
+        key.column().is_some()
+            && index.keys.iter().any(|own| own.source == key.source && own.collation == key.collation)
     };
     if table.indexes.iter().any(|index| !index.exclusion.is_empty()) {
         bail!(FEATURE_NOT_SUPPORTED, "exclusion constraints are not supported on partitioned tables");

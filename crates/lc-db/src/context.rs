@@ -19,7 +19,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// Takes the place of a replica in the increment whose number is the digest of a string's patches.
+    /// Marks the increment whose sequence number is the digest of a string's patches. No replica has this id.
     pub(crate) const PATCHES: ReplicaId = ReplicaId(0);
 
     /// The writes behind the current string of a key: those of its values, and the latest increment of each replica.

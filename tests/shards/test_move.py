@@ -269,7 +269,10 @@ def test_a_context_from_before_a_move_matches_only_its_own_value(cluster: Sharde
     client.mset(dict.fromkeys(keys, 20))
     client.set("kept:{b}", "tea")
     unresolved = run(client, "CONTEXT K", "kept:{b}")
+    client.pipeline().setbit("seen:{b}", 100_000, 1).setbit("seen:{b}", 7, 1).pfadd("visitors:{b}", "ann", "bob").execute()
+    patched = {key: run(client, "CONTEXT K", key) for key in ("seen:{b}", "visitors:{b}")}
     move(cluster)
+    assert {key: run(client, "CONTEXT K", key) for key in patched} == patched
     assert not any(run(client, f"SET K 11 IFCONTEXT {old}", key) for key, old in zip(keys, outdated, strict=True))
     assert run(client, "CONTEXT K", "kept:{b}") == unresolved
     assert run(client, "RESOLVE K - coffee", "kept:{b}") == 2

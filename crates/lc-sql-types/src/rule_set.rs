@@ -53,8 +53,7 @@ impl RuleSet {
             Self::Unicode => format!("{major}.{minor}.{update}"),
             // A test compares the first number with the library's.
             Self::Collations => concat!("2.4/", icu_collator_data::cldr_tag!()).to_owned(),
-            Self::RegularExpressions | Self::ZoneAbbreviations => "2".to_owned(),
-            Self::TextSearch => "1".to_owned(),
+            Self::RegularExpressions | Self::ZoneAbbreviations | Self::TextSearch => "2".to_owned(),
         }
     }
 

@@ -52,3 +52,7 @@ INSERT INTO posts VALUES (1, 'Cats', 'sleeping all day'), (2, 'Dogs', 'chasing c
 SELECT * FROM posts ORDER BY id;
 SELECT id FROM posts WHERE words @@ websearch_to_tsquery('cat') ORDER BY ts_rank(words, websearch_to_tsquery('cat')) DESC;
 CREATE INDEX ON posts USING gin (to_tsvector(body));
+SELECT to_tsvector('armenian', 'գրքերը քաղաքներում'), to_tsvector('basque', 'etxeetako liburuak'), to_tsvector('catalan', 'les cases antigues');
+SELECT to_tsvector('hindi', 'लड़कियाँ किताबें the books'), to_tsvector('nepali', 'र किताबहरू घरमा the books'), to_tsvector('yiddish', 'די קינדער שפּילן');
+SELECT to_tsvector('indonesian', 'membacakan buku-bukunya'), to_tsvector('irish', 'na gcapaill eolaíochta'), to_tsvector('lithuanian', 'knygose miestų');
+SELECT to_tsvector('serbian', 'књигама gradovima'), to_tsvector('french', 'aiguës naïveté'), (SELECT count(*) FROM pg_ts_config);

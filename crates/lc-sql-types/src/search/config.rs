@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
 
-use rust_stemmers::{Algorithm, Stemmer};
+use pagefind_stem::{Algorithm, Stemmer};
 
 use super::tokens::{Kind, Token, tokens};
 use super::{LEXEME_BYTES_MAX, POSITION_MAX};
 use crate::functions::ok;
 use crate::types::form::Form;
 use crate::value::folded;
-use crate::{Environment, Error, Result, Type, Value};
+use crate::{Environment, Result, Type, Value};
 
 /// A configuration of text search. Its dictionary has the same language.
 #[derive(Clone, Copy)]
@@ -19,19 +19,18 @@ pub struct SearchConfig {
     pub oid: u32,
     /// `cfgname`.
     pub name: &'static str,
-    algorithm: Option<Algorithm>,
+    /// A function, because an `Algorithm` cannot be copied.
+    algorithm: Option<fn() -> Algorithm>,
 }
 
-const fn stemmed(oid: u32, name: &'static str, algorithm: Algorithm) -> SearchConfig {
+const fn stemmed(oid: u32, name: &'static str, algorithm: fn() -> Algorithm) -> SearchConfig {
     SearchConfig { oid, name, algorithm: Some(algorithm) }
 }
 
 const SIMPLE: SearchConfig = SearchConfig { oid: 3748, name: "simple", algorithm: None };
-const ENGLISH: SearchConfig = stemmed(13164, "english", Algorithm::English);
+const ENGLISH: SearchConfig = stemmed(13164, "english", || Algorithm::English);
 /// The dictionary of the extension of this name.
 pub(crate) const UNACCENT: i64 = 15010;
-/// PostgreSQL has them, but the library has no stemmers for them.
-const MISSING: &str = "armenian basque catalan hindi indonesian irish lithuanian nepali serbian yiddish";
 /// Longer words are not stemmed.
 const STEMMED_BYTES_MAX: usize = 1000;
 
@@ -80,10 +79,6 @@ fn oid_of(text: &str, ty: Type, env: &dyn Environment) -> Result<i64> {
         None if !is_config && name.rsplit('.').next() == Some("unaccent") && env.has_extension("unaccent") => {
             Ok(UNACCENT)
         }
-        None if MISSING.split(' ').any(|it| it == name.trim_end_matches("_stem")) => {
-            Err(Error::unsupported(format_args!("text search {noun} \"{name}\""))
-                .with_hint("Use simple, which does not stem."))
-        }
         None => bail!(UNDEFINED_OBJECT, "text search {noun} \"{name}\" does not exist"),
     }
 }
@@ -99,24 +94,34 @@ impl SearchConfig {
     /// In the order of their oids.
     pub const ALL: &[SearchConfig] = &[
         SIMPLE,
-        stemmed(13152, "arabic", Algorithm::Arabic),
-        stemmed(13160, "danish", Algorithm::Danish),
-        stemmed(13162, "dutch", Algorithm::Dutch),
+        stemmed(13152, "arabic", || Algorithm::Arabic),
+        stemmed(13154, "armenian", || Algorithm::Armenian),
+        stemmed(13156, "basque", || Algorithm::Basque),
+        stemmed(13158, "catalan", || Algorithm::Catalan),
+        stemmed(13160, "danish", || Algorithm::Danish),
+        stemmed(13162, "dutch", || Algorithm::Dutch),
         ENGLISH,
-        stemmed(13166, "finnish", Algorithm::Finnish),
-        stemmed(13168, "french", Algorithm::French),
-        stemmed(13170, "german", Algorithm::German),
-        stemmed(13172, "greek", Algorithm::Greek),
-        stemmed(13176, "hungarian", Algorithm::Hungarian),
-        stemmed(13182, "italian", Algorithm::Italian),
-        stemmed(13188, "norwegian", Algorithm::Norwegian),
-        stemmed(13190, "portuguese", Algorithm::Portuguese),
-        stemmed(13192, "romanian", Algorithm::Romanian),
-        stemmed(13194, "russian", Algorithm::Russian),
-        stemmed(13198, "spanish", Algorithm::Spanish),
-        stemmed(13200, "swedish", Algorithm::Swedish),
-        stemmed(13202, "tamil", Algorithm::Tamil),
-        stemmed(13204, "turkish", Algorithm::Turkish),
+        stemmed(13166, "finnish", || Algorithm::Finnish),
+        stemmed(13168, "french", || Algorithm::French),
+        stemmed(13170, "german", || Algorithm::German),
+        stemmed(13172, "greek", || Algorithm::Greek),
+        stemmed(13174, "hindi", || Algorithm::Hindi),
+        stemmed(13176, "hungarian", || Algorithm::Hungarian),
+        stemmed(13178, "indonesian", || Algorithm::Indonesian),
+        stemmed(13180, "irish", || Algorithm::Irish),
+        stemmed(13182, "italian", || Algorithm::Italian),
+        stemmed(13184, "lithuanian", || Algorithm::Lithuanian),
+        stemmed(13186, "nepali", || Algorithm::Nepali),
+        stemmed(13188, "norwegian", || Algorithm::Norwegian),
+        stemmed(13190, "portuguese", || Algorithm::Portuguese),
+        stemmed(13192, "romanian", || Algorithm::Romanian),
+        stemmed(13194, "russian", || Algorithm::Russian),
+        stemmed(13196, "serbian", || Algorithm::Serbian),
+        stemmed(13198, "spanish", || Algorithm::Spanish),
+        stemmed(13200, "swedish", || Algorithm::Swedish),
+        stemmed(13202, "tamil", || Algorithm::Tamil),
+        stemmed(13204, "turkish", || Algorithm::Turkish),
+        stemmed(13206, "yiddish", || Algorithm::Yiddish),
     ];
 
     /// The oid and the name of its dictionary.
@@ -144,9 +149,7 @@ impl SearchConfig {
             None => Some(lower),
             Some(_) if STOP_WORDS.get(self.name).is_some_and(|list| list.contains(&*lower)) => None,
             Some(algorithm) => {
-                // The library predates this rule of Snowball 2.
-                let plain = if algorithm == Algorithm::Russian { lower.replace('ё', "е") } else { lower.clone() };
-                Some(Stemmer::create(algorithm).stem(&plain).into_owned()).filter(|it| !it.is_empty()).or(Some(lower))
+                Some(Stemmer::create(algorithm()).stem(&lower).into_owned()).filter(|it| !it.is_empty()).or(Some(lower))
             }
         }
         .filter(|lexeme| !lexeme.is_empty())
@@ -167,7 +170,9 @@ impl SearchConfig {
                 return Ok(Analyzed { token, position, lexeme: None });
             }
             let dictionary = match kind {
-                Kind::AsciiWord | Kind::AsciiPart | Kind::AsciiCompound if self.name == "russian" => ENGLISH,
+                Kind::AsciiWord | Kind::AsciiPart | Kind::AsciiCompound if matches!(self.name, "hindi" | "russian") => {
+                    ENGLISH
+                }
                 Kind::AsciiWord | Kind::AsciiPart | Kind::AsciiCompound | Kind::Word | Kind::Part | Kind::Compound => {
                     self
                 }

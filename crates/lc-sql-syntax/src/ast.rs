@@ -24,7 +24,7 @@ pub use ddl::{
 };
 pub use expr::{
     Call, Expr, ExprKind, Frame, FrameBound, FrameExclusion, FrameUnit, IsTest, Literal, OrderBy, Quantifier,
-    Subscript, TypeName, Window,
+    Subscript, TypeName, Window, split_operator,
 };
 pub use query::{
     Alias, Assignment, ConflictAction, ConflictTarget, Cte, Delete, Distinct, FromFunction, FromItem, Insert, Join,

@@ -135,8 +135,8 @@ impl Display for Expr {
                 write!(f, "{}{}", name.to_ascii_uppercase(), around("(", precision, ")"))
             }
             E::Unary { op, operand } if matches!(op.as_str(), "-" | "+" | "~") => write!(f, "{op} {}", term(operand)),
-            E::Unary { op, operand } => write!(f, "OPERATOR({op}) {}", term(operand)),
-            E::Binary { op, left, right } => write!(f, "{} {op} {}", term(left), term(right)),
+            E::Unary { op, operand } => write!(f, "OPERATOR({}) {}", symbol(op), term(operand)),
+            E::Binary { op, left, right } => write!(f, "{} {} {}", term(left), symbol(op), term(right)),
             E::And(terms) => joined(terms.iter().map(term), " AND ").fmt(f),
             E::Or(terms) => joined(terms.iter().map(term), " OR ").fmt(f),
             E::Not(operand) => write!(f, "NOT {}", term(operand)),
@@ -151,9 +151,11 @@ impl Display for Expr {
             E::InList { operand, list: items, negated } => {
                 write!(f, "{} {}IN ({})", term(operand), not(negated), list(items))
             }
-            E::Quantified { op, quantifier, left, array } => write!(f, "{} {op} {quantifier} ({array})", term(left)),
+            E::Quantified { op, quantifier, left, array } => {
+                write!(f, "{} {} {quantifier} ({array})", term(left), symbol(op))
+            }
             E::QuantifiedQuery { op, quantifier, left, query } => {
-                write!(f, "{} {op} {quantifier} ({query})", term(left))
+                write!(f, "{} {} {quantifier} ({query})", term(left), symbol(op))
             }
             E::Exists(query) => write!(f, "EXISTS ({query})"),
             E::Subquery(query) => write!(f, "({query})"),
@@ -358,4 +360,8 @@ impl Display for Join {
             JoinCondition::Using(columns) => write!(f, "{left} {kind} {right} USING ({})", list(names(columns))),
         }
     }
+}
+
+fn symbol(op: &str) -> &str {
+    crate::ast::split_operator(op).1
 }

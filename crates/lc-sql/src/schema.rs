@@ -179,6 +179,12 @@ impl Schema {
         SQL_FUNCTIONS.iter().filter(move |it| it.name == name).chain(stored)
     }
 
+    /// Whether an extension is installed in this namespace.
+    pub fn has_extension_in(&self, namespace: Oid) -> bool {
+        let mut others = self.others.values().flatten().filter_map(|oid| self.object(*oid));
+        others.any(|it| matches!(it, Object::Extension(it) if it.namespace == namespace))
+    }
+
     pub fn extension(&self, name: &str) -> Option<&Arc<Extension>> {
         self.others_named(name).find_map(|it| if let Object::Extension(it) = it { Some(it) } else { None })
     }

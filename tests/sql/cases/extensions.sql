@@ -37,3 +37,8 @@ SELECT typname, typarray <> 0 FROM pg_type WHERE typname IN ('hstore', 'ltree') 
 DROP EXTENSION hstore;
 DROP EXTENSION hstore CASCADE;
 SELECT * FROM nodes WHERE path = 'Top';
+CREATE SCHEMA bare;
+SELECT 'cat' OPERATOR(public.%) 'cat', 'cat' OPERATOR(public.%) ANY (ARRAY['dog']);
+SELECT 1 OPERATOR(nowhere.+) 1;
+SELECT 1 OPERATOR(bare.+) 1;
+SELECT OPERATOR(bare.-) 1;

@@ -307,3 +307,9 @@ fn first_column_name(query: &Query) -> Option<&str> {
         QueryBody::SetOperation { left, .. } => first_column_name(left),
     }
 }
+
+/// The schema of `OPERATOR(schema.symbol)`, unless it is `pg_catalog`, and the symbol. An operator's symbol and operands
+/// identify it, so the binder only checks the schema, and the printer leaves it out.
+pub fn split_operator(op: &str) -> (Option<&str>, &str) {
+    op.rsplit_once('.').map_or((None, op), |(schema, symbol)| (Some(schema), symbol))
+}

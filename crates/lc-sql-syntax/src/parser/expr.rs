@@ -109,11 +109,12 @@ impl Parser<'_> {
         Ok(Expr { kind, pos })
     }
 
+    /// See [`split_operator`](crate::ast::split_operator).
     pub(super) fn operator(&mut self) -> Result<String> {
-        let qualified = self.eat("operator (");
-        // All operators are built in, also those of extensions, so the schema selects nothing.
+        let (qualified, mut prefix) = (self.eat("operator ("), String::new());
         if qualified && self.sees_identifier() {
-            self.skip().expect(".")?;
+            prefix = self.identifier()? + ".";
+            self.expect(".")?;
         }
         if self.kind() != Kind::Operator {
             return Err(self.unexpected());
@@ -122,7 +123,8 @@ impl Parser<'_> {
         if qualified {
             self.expect(")")?;
         }
-        Ok(if op == "!=" { "<>" } else { op }.to_owned())
+        let op = if op == "!=" { "<>" } else { op };
+        Ok(if prefix == "pg_catalog." { op.to_owned() } else { prefix + op })
     }
 
     /// A right operand. `a < b < c` and `a LIKE b LIKE c` are errors.

@@ -57,9 +57,8 @@ impl Parser<'_> {
             return Ok(None);
         }
         let name = self.table_name()?;
-        // No detachment is ever left half done.
-        self.refuse("DETACH PARTITION ...", &["finalize"])?;
-        self.eat("concurrently");
+        let hint = "Leave out the word. A plain DETACH locks the table until its transaction ends.";
+        self.refuse("DETACH PARTITION ...", &["concurrently", "finalize"]).map_err(|error| error.with_hint(hint))?;
         Ok(Some(AlterAction::DetachPartition(name)))
     }
 }

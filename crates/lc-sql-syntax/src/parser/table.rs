@@ -6,6 +6,7 @@ use super::Parser;
 use crate::ast::{
     ColumnDef, Constraint, ConstraintKind, CreateIndex, CreateTable, CreateTableAs, Ddl, Deferral, ForeignKey, Ident,
     Identity, KeyConstraint, Like, Name, NamedOption, OnCommit, Pos, ReferentialAction, Statement, TypeName,
+    split_operator,
 };
 use crate::{syntax_error, unsupported};
 
@@ -240,8 +241,10 @@ impl Parser<'_> {
 
     fn exclusion(&mut self) -> Result<ConstraintKind> {
         let method = self.after("using", Self::identifier)?;
-        let (elements, operators) =
-            self.tuple(|p| Ok((p.index_element()?, p.expect("with")?.operator()?)))?.into_iter().unzip();
+        let (elements, operators) = self
+            .tuple(|p| Ok((p.index_element()?, split_operator(&p.expect("with")?.operator()?).1.to_owned())))?
+            .into_iter()
+            .unzip();
         let (include, options) = (self.include()?, self.storage_options()?);
         let predicate = self.after("where", |p| p.parens(Self::expr))?;
         let index = CreateIndex { method, elements, include, options, predicate, ..CreateIndex::default() };

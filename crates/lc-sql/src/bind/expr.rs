@@ -71,9 +71,9 @@ impl Binder<'_, '_> {
             ExprKind::Default => Err(error!(SYNTAX_ERROR, "DEFAULT is not allowed in this context").at(pos)),
             ExprKind::ValueFunction { name, precision } => self.value_function(name, *precision),
             ExprKind::Unary { op, operand } => {
-                self.expr(operand).and_then(|operand| self.operator(op, vec![operand], pos))
+                self.expr(operand).and_then(|operand| self.operator(self.symbol(op, pos)?, vec![operand], pos))
             }
-            ExprKind::Binary { op, left, right } => self.binary(op, left, right, pos),
+            ExprKind::Binary { op, left, right } => self.binary(self.symbol(op, pos)?, left, right, pos),
             ExprKind::And(terms) => self.logical(Op::And, terms, "AND"),
             ExprKind::Or(terms) => self.logical(Op::Or, terms, "OR"),
             ExprKind::Not(operand) => self.logical(Op::Not, std::slice::from_ref(operand), "NOT"),
@@ -88,10 +88,10 @@ impl Binder<'_, '_> {
             ExprKind::InList { operand, list, negated } => self.in_list(operand, list, *negated, pos),
             ExprKind::Quantified { op, quantifier, left, array } => {
                 let operands = [self.expr(left)?, self.expr(array)?];
-                self.quantified(op, *quantifier, operands, pos)
+                self.quantified(self.symbol(op, pos)?, *quantifier, operands, pos)
             }
             ExprKind::QuantifiedQuery { op, quantifier, left, query } => {
-                self.quantified_query(op, *quantifier, left, query, pos)
+                self.quantified_query(self.symbol(op, pos)?, *quantifier, left, query, pos)
             }
             ExprKind::Exists(query) => self.subquery(query, Usage::Exists, pos),
             ExprKind::Subquery(query) => self.subquery(query, Usage::Scalar, pos),

@@ -22,6 +22,17 @@ fn pairs(left: Vec<Expr>, right: Vec<Expr>, pos: u32) -> Result<Vec<Vec<Expr>>> 
 }
 
 impl Binder<'_, '_> {
+    /// An operator's symbol. Outside `pg_catalog`, only the schema of an extension has operators.
+    pub(super) fn symbol<'o>(&self, op: &'o str, pos: u32) -> Result<&'o str> {
+        let (Some(name), symbol) = ast::split_operator(op) else { return Ok(op) };
+        let schema = &self.cx.schema;
+        match schema.find_namespace(name) {
+            None => Err(error!(INVALID_SCHEMA_NAME, "schema \"{name}\" does not exist").at(pos)),
+            Some(namespace) if schema.has_extension_in(namespace.oid) => Ok(symbol),
+            Some(_) => Err(error!(UNDEFINED_FUNCTION, "operator does not exist: {op}").at(pos)),
+        }
+    }
+
     pub(super) fn operator(&mut self, symbol: &str, args: Vec<Expr>, pos: u32) -> Result<Expr> {
         let call = self.apply_operator(symbol, args, pos, Op::Call)?;
         let Op::Call(Callee { function, collation, .. }) = call.op else { return Ok(call) };

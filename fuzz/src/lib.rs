@@ -30,6 +30,7 @@ pub mod resp_commands;
 pub mod resp_requests;
 pub mod script_libraries;
 pub mod session_tokens;
+pub mod sql_literals;
 pub mod sql_messages;
 pub mod sql_statements;
 

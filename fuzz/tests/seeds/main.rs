@@ -36,6 +36,7 @@ const TARGETS: &[(&str, Target)] = &[
     ("resp_requests", lc_fuzz::resp_requests::run),
     ("script_libraries", lc_fuzz::script_libraries::run),
     ("session_tokens", lc_fuzz::session_tokens::run),
+    ("sql_literals", lc_fuzz::sql_literals::run),
     ("sql_messages", lc_fuzz::sql_messages::run),
     ("sql_statements", lc_fuzz::sql_statements::run),
 ];

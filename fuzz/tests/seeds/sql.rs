@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use lc_fuzz::sql_literals;
 use lc_fuzz::sql_messages::{STARTUP, errors, message};
 use lc_fuzz::sql_statements::connection;
 
@@ -131,13 +132,20 @@ pub fn seeds() -> Vec<Seed> {
         seeds.push(("sql_messages", name, STARTUP.iter().copied().chain(framed).collect()));
     }
     seeds.extend(STATEMENTS.iter().map(|&(name, lines)| ("sql_statements", name, lines.join("\n").into_bytes())));
+    for ((name, _, text), choice) in sql_literals::PARSERS.iter().zip(0..) {
+        seeds.push(("sql_literals", name, [&[choice], text.as_bytes()].concat()));
+    }
     seeds
 }
 
 #[test]
 fn the_sql_seeds_run_without_errors() {
     for (target, name, bytes) in seeds() {
-        let bytes = if target == "sql_statements" { connection(&bytes) } else { bytes };
+        let bytes = match target {
+            "sql_statements" => connection(&bytes),
+            "sql_literals" => sql_literals::connection(&bytes),
+            _ => bytes,
+        };
         let mut errors = errors(&bytes, Duration::MAX);
         errors.retain(|error| !error.contains("\0C08006"));
         assert!(errors.is_empty(), "{name}: {errors:?}");

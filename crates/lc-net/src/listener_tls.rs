@@ -20,6 +20,7 @@ use tokio_rustls::{TlsAcceptor, TlsConnector};
 use crate::certificate::{self, Validity, read_pem};
 use crate::error::Error;
 
+mod any_name;
 mod invited;
 mod public;
 
@@ -142,6 +143,22 @@ impl VisitorTls {
             .with_protocol_versions(&[&TLS13, &TLS12])
             .map_err(|e| unusable("set up TLS", &e))?
             .with_root_certificates(roots(authority)?)
+            .with_no_client_auth();
+        Ok(VisitorTls { connector: TlsConnector::from(Arc::new(config)) })
+    }
+
+    /// Like [`VisitorTls::load`], but accepts a certificate for any host. Without an authority, it only encrypts.
+    /// These are PostgreSQL's modes `verify-ca` and `require`.
+    ///
+    /// # Errors
+    /// Those of [`VisitorTls::load`].
+    pub fn for_any_name(authority: Option<&Path>) -> Result<VisitorTls, Error> {
+        let verifier = any_name::AnyName { roots: authority.map(roots).transpose()?, provider: provider() };
+        let config = ClientConfig::builder_with_provider(provider())
+            .with_protocol_versions(&[&TLS13, &TLS12])
+            .map_err(|e| unusable("set up TLS", &e))?
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier))
             .with_no_client_auth();
         Ok(VisitorTls { connector: TlsConnector::from(Arc::new(config)) })
     }

@@ -156,3 +156,5 @@ pub(crate) fn decode<M: Message>(message: &[u8]) -> Result<M> {
 }
 
 impl Stream for std::net::TcpStream {}
+
+impl Stream for std::os::unix::net::UnixStream {}

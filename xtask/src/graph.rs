@@ -136,6 +136,7 @@ const CRATES: &[Crate] = &[
     },
     Crate { name: "lc-docs", ring: Ring::World, below: &["lc-edge", "lc-env", "lc-net"] },
     Crate { name: "lc-migration", ring: Ring::World, below: &["lc-core", "lc-db", "lc-env", "lc-net", "lc-rdb"] },
+    Crate { name: "lc-pg-import", ring: Ring::World, below: &["lc-env", "lc-migration", "lc-net", "lc-pg", "lc-sql"] },
     Crate { name: "lightcone-client", ring: Ring::World, below: &[] },
     Crate {
         name: "lc-http",
@@ -207,6 +208,7 @@ const CRATES: &[Crate] = &[
             "lc-net",
             "lc-node",
             "lc-migration",
+            "lc-pg-import",
             "lc-resp",
             "lc-resp-server",
             "lc-pg-server",
@@ -274,6 +276,7 @@ const OWNERS: &[(&str, &str)] = &[
     ("maxminddb", "lc-dns"),
     ("yrs", "lc-docs"),
     ("pgwire", "lc-pg"),
+    ("postgres-protocol", "lc-pg-import"),
     ("jiff", "lc-sql-types"),
     ("instant-acme", "lc-acme"),
 ];

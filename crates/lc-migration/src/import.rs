@@ -43,6 +43,9 @@ impl TransferOptions {
 }
 
 pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), Error> {
+    if let Some(flag) = options.flag_for_postgresql() {
+        return Err(Error::Usage(format!("{flag} needs a source of the form postgresql://HOST/DATABASE")));
+    }
     let transfer = &options.transfer;
     let source = options.has_running_source().then(|| transfer.origin(&options.from)).transpose()?;
     if source.is_none() && (options.follow || options.scan || options.delete_extra || options.state.is_some()) {
@@ -50,7 +53,8 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
             "--scan, --follow, --state and --delete-extra need a running source, not a file".to_owned(),
         ));
     }
-    let (mut target, report) = (transfer.destination(&options.to)?, Report::new(transfer.json));
+    let (mut target, report) =
+        (transfer.destination(options.to.as_deref().unwrap_or_default())?, Report::new(transfer.json));
     target.databases = Databases::new(options.databases.clone()).map_err(Error::Usage)?;
     let TransferOptions { patterns, exclude, .. } = transfer;
     let scope = format!("to {target} with --match {patterns:?} and --exclude {exclude:?}{}", target.databases);

@@ -36,7 +36,7 @@ use std::pin::Pin;
 
 use lc_rdb::Value;
 
-pub use options::{ExportOptions, ImportOptions};
+pub use options::{ExportOptions, ImportOptions, TransferOptions};
 
 /// A boxed future is compiled, and optimised, with the crate that boxes it.
 pub type BoxFuture<T> = Pin<Box<dyn Future<Output = T>>>;

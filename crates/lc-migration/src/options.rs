@@ -15,14 +15,25 @@ use super::databases::parse_pair;
 /// `lightcone import`.
 #[derive(Args, Debug)]
 pub struct ImportOptions {
-    /// An RDB file, an append-only file or its directory, or - for standard input; a file may be compressed with gzip
-    /// or zstd. Or a running Redis or Valkey: redis://[USER@]HOST:PORT, or rediss:// with TLS. For a cluster, any of
-    /// its nodes.
+    /// A PostgreSQL database: postgresql://[USER@]HOST[:PORT]/DATABASE. Or an RDB file, an append-only file or its
+    /// directory, or - for standard input; a file may be compressed with gzip or zstd. Or a running Redis or Valkey:
+    /// redis://[USER@]HOST:PORT, or rediss:// with TLS. For a cluster, any of its nodes.
     #[arg(long, value_name = "SOURCE")]
     pub from: String,
-    /// The Redis listener of a Lightcone node: redis://[USER@]HOST:PORT, or rediss:// with TLS.
-    #[arg(long, value_name = "URL")]
-    pub to: String,
+    /// For PostgreSQL, a database in Lightcone, which is created if it is missing:
+    /// postgresql://[USER@]HOST:PORT[,HOST:PORT]/DATABASE. Otherwise the Redis listener of a node:
+    /// redis://[USER@]HOST:PORT, or rediss:// with TLS.
+    #[arg(long, value_name = "URL", required_unless_present_any = ["check", "abandon"])]
+    pub to: Option<String>,
+    /// For PostgreSQL: list what would stop the import, suggest localities, and change nothing.
+    #[arg(long, conflicts_with = "abandon")]
+    pub check: bool,
+    /// For PostgreSQL: create the roles and the schema, so that you can set localities before you import the rows.
+    #[arg(long, conflicts_with_all = ["follow", "abandon"])]
+    pub schema_only: bool,
+    /// For PostgreSQL: remove the replication slots and publications of all stopped imports from the source database.
+    #[arg(long)]
+    pub abandon: bool,
     /// Keep applying the source's writes until Ctrl-C or SIGTERM, which completes the cut-over.
     #[arg(long)]
     pub follow: bool,
@@ -36,7 +47,8 @@ pub struct ImportOptions {
     /// Record the position in the source's replication stream in this file, and resume from it.
     #[arg(long, value_name = "FILE")]
     pub state: Option<PathBuf>,
-    /// Delete the keys that Lightcone has and a running source lacks, also after a FLUSHALL or FLUSHDB there.
+    /// Delete the keys that Lightcone has and a running source lacks, also after a FLUSHALL or FLUSHDB there. For
+    /// PostgreSQL: replace the rows that the target's tables have, unless the import can resume.
     #[arg(long)]
     pub delete_extra: bool,
     /// Do not wait for an earlier import through these nodes (comma-separated ids, in every shard). Safe only if that
@@ -89,10 +101,11 @@ pub enum Format {
 /// The options that `import` and `export` share.
 #[derive(Args, Debug)]
 pub struct TransferOptions {
-    /// Copy only keys that match this pattern, such as 'users:*'. Can be repeated. Default: all keys.
+    /// Copy only keys that match this pattern, such as 'users:*'. Can be repeated. Default: all keys. For PostgreSQL:
+    /// only these tables, such as 'public.order*'.
     #[arg(long = "match", value_name = "PATTERN")]
     pub patterns: Vec<String>,
-    /// Leave out keys that match this pattern. Can be repeated.
+    /// Leave out keys that match this pattern. Can be repeated. For PostgreSQL: objects, and all that need them.
     #[arg(long, value_name = "PATTERN")]
     pub exclude: Vec<String>,
     /// File with the password for --from on its first line.
@@ -101,10 +114,10 @@ pub struct TransferOptions {
     /// File with the password for --to on its first line.
     #[arg(long, value_name = "FILE")]
     pub to_password_file: Option<PathBuf>,
-    /// For rediss://: the CA certificate (PEM) that signed the certificate of --from.
+    /// For TLS: the CA certificate (PEM) that signed the certificate of --from.
     #[arg(long, value_name = "FILE")]
     pub from_authority: Option<PathBuf>,
-    /// For rediss://: the CA certificate (PEM) that signed the certificate of --to.
+    /// For TLS: the CA certificate (PEM) that signed the certificate of --to.
     #[arg(long, value_name = "FILE")]
     pub to_authority: Option<PathBuf>,
     /// How long to retry while a server is unavailable.
@@ -116,6 +129,21 @@ pub struct TransferOptions {
 }
 
 impl ImportOptions {
+    /// A flag that is set, and means nothing for PostgreSQL.
+    pub fn flag_for_redis(&self) -> Option<&'static str> {
+        first_set([
+            ("--scan", self.scan),
+            ("--database", !self.databases.is_empty()),
+            ("--state", self.state.is_some()),
+            ("--ignore-nodes", !self.ignore_nodes.is_empty()),
+            ("--spool", self.spool.is_some()),
+        ])
+    }
+
+    pub(super) fn flag_for_postgresql(&self) -> Option<&'static str> {
+        first_set([("--check", self.check), ("--schema-only", self.schema_only), ("--abandon", self.abandon)])
+    }
+
     pub(super) fn has_running_source(&self) -> bool {
         self.from.contains("://")
     }
@@ -126,9 +154,23 @@ impl ImportOptions {
 }
 
 impl TransferOptions {
+    /// Whether the patterns select an object of PostgreSQL. They may leave out the schema `public`.
+    pub fn selects_object(&self, name: &str, is_table: bool) -> bool {
+        let names = [name, name.strip_prefix("public.").unwrap_or(name)];
+        let matches = |pattern: &String| {
+            names.iter().any(|name| name == pattern || lc_db::matches_pattern(pattern.as_bytes(), name.as_bytes()))
+        };
+        (!is_table || self.patterns.is_empty() || self.patterns.iter().any(matches))
+            && !self.exclude.iter().any(matches)
+    }
+
     /// Whether the patterns select a key.
     pub(super) fn selects(&self, key: &[u8]) -> bool {
         let matches = |pattern: &String| lc_db::matches_pattern(pattern.as_bytes(), key);
         (self.patterns.is_empty() || self.patterns.iter().any(matches)) && !self.exclude.iter().any(matches)
     }
+}
+
+fn first_set<const N: usize>(flags: [(&'static str, bool); N]) -> Option<&'static str> {
+    flags.into_iter().find_map(|(flag, is_set)| is_set.then_some(flag))
 }

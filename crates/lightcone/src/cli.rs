@@ -121,9 +121,9 @@ pub enum Command {
     ///
     /// Creates the tables that the cluster lacks. A restored cluster does not need this.
     RestoreTables(RestoreTablesOptions),
-    /// Copy keys in from Redis, Valkey or an RDB file.
+    /// Copy a PostgreSQL database in, or keys from Redis, Valkey or an RDB file.
     ///
-    /// From a running server, it also follows the writes until the cut-over, and verifies the keys.
+    /// From a running server, it can follow the writes until the cut-over. It verifies all rows or keys.
     Import(Box<lc_migration::ImportOptions>),
     /// Copy all keys out to Redis, Valkey or an RDB file.
     Export(Box<lc_migration::ExportOptions>),

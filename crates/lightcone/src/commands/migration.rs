@@ -1,4 +1,4 @@
-//! `lightcone import` and `lightcone export`: runs `lc-migration` with this program's terminal and signals.
+//! `lightcone import` and `lightcone export`: runs their crates with this program's terminal and signals.
 
 use lc_migration::{Error as Failure, ExportOptions, ImportOptions, Process};
 
@@ -7,7 +7,8 @@ use crate::output::terminal;
 use crate::server::stop_signal;
 
 pub async fn import(options: ImportOptions) -> Result<(), Error> {
-    lc_migration::import(options, PROCESS).await.map_err(from_failure)
+    let import = if lc_pg_import::is_postgresql(&options.from) { lc_pg_import::import } else { lc_migration::import };
+    import(options, PROCESS).await.map_err(from_failure)
 }
 
 pub async fn export(options: ExportOptions) -> Result<(), Error> {

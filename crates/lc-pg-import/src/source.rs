@@ -1,0 +1,114 @@
+//! Connections to the source.
+
+mod slot;
+
+use lc_migration::TransferOptions;
+use serde::Deserialize;
+
+use crate::connection::Connection;
+use crate::endpoint::Endpoint;
+use crate::error::{Error, Result};
+use crate::schema::Schema;
+use crate::{identifier, joined};
+pub(crate) use slot::{Lsn, Slot};
+
+/// The row of `database.sql`.
+#[derive(Deserialize)]
+pub(crate) struct Database {
+    pub version: u32,
+    /// Quoted, like `ident`.
+    pub user: String,
+    pub ident: String,
+    /// The options of `CREATE DATABASE`.
+    locale: String,
+    pub collation: String,
+    pub wal_level: String,
+    pub is_standby: bool,
+    pub may_publish: bool,
+    pub limits_slots: bool,
+    pub free_slots: i64,
+}
+
+impl Database {
+    pub async fn read(source: &mut Connection) -> Result<Database> {
+        let found = source.records(include_str!("source/database.sql")).await?.pop();
+        found.ok_or_else(|| Error::temporary("the source database has been dropped"))
+    }
+
+    /// Creates one that sorts text like this one.
+    pub fn definition(&self, name: &str) -> String {
+        format!("CREATE DATABASE {} TEMPLATE template0 {}", identifier(name), self.locale)
+    }
+}
+
+/// With several hosts, it finds the primary.
+pub(crate) async fn connect(endpoint: &Endpoint) -> Result<Connection> {
+    open(endpoint, &[]).await
+}
+
+/// Like [`connect`]. The connection also takes the commands of logical replication.
+pub(crate) async fn connect_to_replicate(endpoint: &Endpoint) -> Result<Connection> {
+    open(endpoint, &[("replication", "database")]).await
+}
+
+async fn open(endpoint: &Endpoint, parameters: &[(&str, &str)]) -> Result<Connection> {
+    let prepare = async |connection: &mut Connection| {
+        let refusal = match &connection.query(SERVER).await?.rows.concat()[..] {
+            [_, is_lightcone, _] if is_lightcone == "t" => Error::fatal("this is Lightcone; --from names PostgreSQL"),
+            [is_old, ..] if is_old == "t" => Error::fatal("the import needs PostgreSQL 13 or later; use pg_dump"),
+            [.., is_standby] if is_standby == "t" && endpoint.hosts.len() > 1 => Error::temporary("this is a standby"),
+            _ => return configure(connection, &[("search_path", ""), ("synchronous_commit", "local")]).await,
+        };
+        Err(refusal.about(&connection.name))
+    };
+    endpoint.connect(parameters, prepare).await
+}
+
+/// Makes both servers read and print values alike, and lifts the limits that a database or a user may have.
+pub(crate) async fn configure(connection: &mut Connection, own: &[(&str, &str)]) -> Result<()> {
+    let pairs = joined(SETTINGS.iter().chain(own).map(|(name, value)| format!("('{name}', '{value}')")), ", ");
+    let known = "pg_catalog.current_setting(name, true) IS NOT NULL";
+    let set =
+        format!("SELECT pg_catalog.set_config(name, value, false) FROM (VALUES {pairs}) s (name, value) WHERE {known}");
+    connection.execute(&set).await
+}
+
+/// Reads the schema in a transaction of its own.
+pub(crate) async fn read_schema(source: &mut Connection, selection: &TransferOptions) -> Result<Schema> {
+    source.execute(BEGIN_SNAPSHOT).await?;
+    let schema = Schema::read(source, selection).await?;
+    source.execute("COMMIT").await.map(|()| schema)
+}
+
+/// Keeps the tables as the connection's snapshot sees them: `TRUNCATE` and rewrites would change even that.
+pub(crate) async fn lock_tables(source: &mut Connection, schema: &Schema) -> Result<()> {
+    let locks = schema.leaves().map(|table| format!("LOCK TABLE ONLY {} IN ACCESS SHARE MODE;", table.ident));
+    source.execute(&locks.collect::<String>()).await
+}
+
+pub(crate) const BEGIN_SNAPSHOT: &str = "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY";
+
+const SERVER: &str = "SELECT pg_catalog.current_setting('server_version_num')::int < 130000, \
+    pg_catalog.to_regclass('pg_catalog.lightcone_tables') IS NOT NULL, pg_catalog.pg_is_in_recovery()";
+
+const SETTINGS: [(&str, &str); 18] = [
+    ("DateStyle", "ISO, MDY"),
+    ("IntervalStyle", "postgres"),
+    ("TimeZone", "UTC"),
+    ("extra_float_digits", "3"),
+    ("bytea_output", "hex"),
+    ("lc_monetary", "C"),
+    ("standard_conforming_strings", "on"),
+    ("quote_all_identifiers", "off"),
+    ("check_function_bodies", "off"),
+    // A policy that would hide rows causes an error instead.
+    ("row_security", "off"),
+    ("default_transaction_isolation", "read committed"),
+    ("default_transaction_read_only", "off"),
+    ("statement_timeout", "0"),
+    ("lock_timeout", "0"),
+    ("transaction_timeout", "0"),
+    ("idle_session_timeout", "0"),
+    ("idle_in_transaction_session_timeout", "0"),
+    ("jit", "off"),
+];

@@ -9,7 +9,7 @@ from dataclasses import asdict
 from pathlib import Path
 
 TESTS = Path(__file__).parents[1]
-sys.path += [str(TESTS), str(TESTS / "cluster")]
+sys.path += [str(TESTS), str(TESTS / "cluster"), str(TESTS / "sql")]
 
 from scenario import Options, Outcome, run_seed
 from steps import STEPS

@@ -36,7 +36,7 @@ pub fn postgresql() -> Result<PathBuf, Failure> {
         return Ok(folder.into());
     }
     debian::postgresql().or_else(|from_debian| {
-        conda::postgresql().map_err(|from_conda| {
+        conda::postgresql(15).map_err(|from_conda| {
             Failure::new(format!(
                 "install PostgreSQL 15, and set LIGHTCONE_POSTGRESQL to its programs' folder. {from_debian}; {from_conda}"
             ))

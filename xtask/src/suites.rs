@@ -65,7 +65,10 @@ pub const SUITES: &[Suite] = &[
         Form::Long => (1..=24).map(lifecycle_seed).collect(),
         Form::Soak => (25..=40).map(lifecycle_seed).collect(),
     })
-    .prepare(previous::tell_latest),
+    .prepare(|arguments, command| {
+        set(command, "LIGHTCONE_POSTGRESQL", setup::postgresql())?;
+        previous::tell_latest(arguments, command)
+    }),
     suite("machines", "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines"),
     suite("memory", "test a real server's memory limits with clients that never read, stall or request too much"),
     suite("neighbours", "a region's second node joins, replaces the first as a voter, and survives its failure"),
@@ -131,6 +134,7 @@ fn sql(arguments: &[String], command: &mut Command) -> Result<(), Failure> {
         return Ok(());
     }
     debian::sql_frameworks()?;
+    set(command, "POSTGRESQL_NEWEST", conda::postgresql(18))?;
     set(command, "FRAMEWORKS_NODE", node::frameworks())?;
     set(command, "FRAMEWORKS_PYTHON", python::frameworks())?;
     set(command, "ASYNCPG_SOURCES", python::sources("asyncpg"))?;

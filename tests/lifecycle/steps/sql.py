@@ -1,10 +1,12 @@
-"""Erasing SQL rows, large transactions, stored code, and restoring one table into the running cluster."""
+"""Erasing SQL rows, large transactions, stored code, imports, and restoring one table into the running cluster."""
 
 from contextlib import suppress
 
 import psycopg
-from context import Run
+from context import Run, password_of
 from data import bank
+from databases import Database
+from importing import Import, create_source, source_server
 from model import ANCHOR, SQL_CANARY, SQL_TABLES
 from restoring import moment, utc
 
@@ -132,3 +134,28 @@ def drop_and_restore_table(run: Run) -> None:
 
         run.until(f"{node} answers a read of the copy", check)
         bank.administer(run, node, "bank", "DROP TABLE IF EXISTS copied")
+
+
+@step(when=bank.serving_nodes, weight=1)
+def import_from_postgresql(run: Run) -> None:
+    """A table moves into the bank. The importer is killed once, and the next one may use another node."""
+    table, nodes = f"imported_{next(run.numbers)}", [run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2)]
+    with source_server() as server, create_source(server, "old").connect() as old:
+        source = Database(server.port, "old")
+        old.execute(f"CREATE TABLE {table} (id serial PRIMARY KEY); INSERT INTO {table} DEFAULT VALUES")
+
+        def start(node) -> Import:
+            target = Database(node.sql_port, "bank", password=password_of("default"))
+            run.shell.note(f"lightcone import --from {source.url} --to {target.url} --follow --match {table}")
+            return Import(source, target, "--follow", "--match", table, program=node.program)
+
+        with start(nodes[0]) as first:
+            first.wait_ready()
+        old.execute(f"INSERT INTO {table} DEFAULT VALUES")
+        start(nodes[1]).cut_over()
+
+    def check() -> None:
+        with bank.session(nodes[0]) as connection:
+            assert connection.execute(f"SELECT id FROM {table} ORDER BY id").fetchall() == [(1,), (2,)]
+
+    run.until(f"{nodes[0]} reads the imported rows", check)

@@ -32,13 +32,13 @@ pub fn seaweedfs() -> Result<PathBuf, Failure> {
     if process::on_path("weed") { Ok(PathBuf::from("weed")) } else { program("seaweedfs", "4.18", "weed") }
 }
 
-/// The folder with the programs of PostgreSQL 15.
-pub fn postgresql() -> Result<PathBuf, Failure> {
+/// The folder with the programs of a major version of PostgreSQL.
+pub fn postgresql(version: u32) -> Result<PathBuf, Failure> {
     // Under root the tests run the server as `nobody`, who cannot enter a checkout in root's home.
     let is_root = process::output(process::command("id").arg("-u"))?.trim() == "0";
-    let root =
-        if is_root { PathBuf::from("/opt/lightcone-postgresql-15") } else { workspace::target().join("postgresql-15") };
-    environment_at(&root, &["postgresql=15"])
+    let name = format!("postgresql-{version}");
+    let root = if is_root { PathBuf::from(format!("/opt/lightcone-{name}")) } else { workspace::target().join(name) };
+    environment_at(&root, &[&format!("postgresql={version}")])
 }
 
 /// The folder with Helm, the Kubernetes API server, kubectl and Docker Compose.

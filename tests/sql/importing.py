@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 
 from databases import PROGRAMS, Database, Postgresql, postgresql_directory
 from harness import wait_until
@@ -65,7 +65,7 @@ class Import:
         self.reader = threading.Thread(target=lambda: [self.output.append(line) for line in self.process.stdout])
         self.reader.start()
 
-    def __enter__(self) -> "Import":
+    def __enter__(self) -> Self:
         return self
 
     def __exit__(self, *_: object) -> None:

@@ -11,7 +11,16 @@ import pytest
 from databases import SERVER_USER, Database, Postgresql, unique_name
 from dumps import LOAD_SAMPLE, contents, execute, schema, transfer
 from harness import wait_until
-from importing import LOGICAL, OWNER, PASSWORD, Import, create_source, leftovers, programs_of, source_server
+from importing import (
+    LOGICAL,
+    OWNER,
+    PASSWORD,
+    Import,
+    create_source,
+    leftovers,
+    programs_of,
+    source_server,
+)
 from sessions import failure, value
 
 SMALL = "CREATE TABLE t (id serial PRIMARY KEY, n int); CREATE TABLE log (n int); INSERT INTO t (n) VALUES (1), (2)"

@@ -15,7 +15,15 @@ import pytest
 from databases import Database, postgresql_directory
 from dumps import contents, execute
 from harness import wait_until
-from importing import LOGICAL, Import, create_source, leftovers, programs_of, source_server, url_of
+from importing import (
+    LOGICAL,
+    Import,
+    create_source,
+    leftovers,
+    programs_of,
+    source_server,
+    url_of,
+)
 from sessions import AP, EU, NEARBY, US, at, failure, value
 
 SHOPPING = """

@@ -44,4 +44,4 @@ def test_copy_follow_and_cut_over(lightcone):
             pause = time.monotonic() - stopped
             running.result()
         print(f"following {half:.0f} of at most {top:.0f} transactions/s: lag at most {max(lags)} ms, at the end {lags[-1]} ms")
-        print(f"pause {pause:.1f} s (target: 5 s); compared after {time.monotonic() - stopped:.1f} s; peak memory {int(peak) >> 10} MiB")
+        print(f"pause {pause:.1f} s (target: 5 s); ended after {time.monotonic() - stopped:.1f} s; peak memory {int(peak) >> 10} MiB")

@@ -193,7 +193,7 @@ def test_a_difference_fails_the_cut_over(source, target):
     with Import(source, target, "--follow") as running:
         running.wait_ready()
         execute(target, "UPDATE t SET n = 9 WHERE id = 1")
-        assert "public.t (other values in its 2 rows)" in running.cut_over(1)["errors"][0]
+        assert "public.t (at least one of its 2 rows)" in running.cut_over(1)["errors"][0]
     assert leftovers(source) == []
     assert "--delete-extra" in Import(source, target, "--follow").error()
 
@@ -208,6 +208,35 @@ def test_the_cut_over_waits_for_an_open_transaction(source, target):
         late.execute("COMMIT")
         running.result()
     assert contents(target) == contents(source)
+
+
+def test_a_write_soon_after_the_cut_over_fails_the_import(source, target):
+    execute(source, SMALL)
+    with Import(source, target, "--follow") as running, source.connect() as forgotten:
+        running.wait_ready()
+        running.process.send_signal(signal.SIGTERM)
+        running.wait_for("applications may switch", lambda line: line["may_switch"])
+        forgotten.execute("INSERT INTO t (n) VALUES (3)")
+        assert "has taken writes after the cut-over" in running.error()
+        assert any(f"connected to the source: {OWNER}" in it for it in Import(source, target, "--follow").cut_over()["warnings"])
+    assert contents(target) == contents(source)
+
+
+def test_a_dropped_target_ends_the_import(source, target, lightcone):
+    execute(source, SMALL)
+    with Import(source, target, "--follow") as running:
+        running.wait_ready()
+        execute(lightcone, f"DROP DATABASE {target.name} WITH (FORCE)")
+        execute(source, "INSERT INTO log VALUES (1)")
+        assert "has been dropped" in running.error()
+    assert leftovers(source) == []
+
+
+def test_the_check_finds_large_rows_and_mistyped_patterns(source):
+    execute(source, "CREATE TABLE big (a text, b bytea); INSERT INTO big VALUES (repeat('x', 5000000), repeat('x', 5000000)::bytea)")
+    result = Import(source, None, "--check", "--match=big", "--match=bug", "--exclude=bag").result(1)
+    assert [problem["object"] for problem in result["problems"]] == ["--match 'bug'", "table public.big"]
+    assert "--exclude 'bag' matches no object" in result["warnings"]
 
 
 def test_an_importer_that_is_killed_during_the_copy_leaves_no_slot(source, target):
@@ -237,6 +266,18 @@ def test_roles_keep_their_privileges(source, target):
         assert connection.execute("SELECT n FROM t").fetchall() == [(1,)]
         assert (value(connection, "SELECT count(*) FROM later"), value(connection, "SHOW work_mem")) == (2, "7MB")
         assert failure(connection, "TABLE t") == failure(connection, "TABLE log") == "42501"
+
+
+def test_no_user_gains_privileges(source, target):
+    group, aloof, expired = unique_name(), unique_name(), unique_name()
+    users = f"CREATE USER {aloof} NOINHERIT IN ROLE {group}; CREATE USER {expired} VALID UNTIL '2020-01-01' IN ROLE {group}"
+    execute(replace(source, user="default"), f"CREATE ROLE {group}; {users}")
+    execute(source, f"{SMALL}; GRANT SELECT ON t TO {group}; GRANT SELECT ON log TO {expired}")
+    warnings = "\n".join(Import(source, target).result()["warnings"])
+    assert f"are not imported: {aloof} in {group}" in warnings and f"locks out: {expired}" in warnings
+    with target.connect() as connection:
+        readers = [it for it in (group, aloof, expired) if value(connection, f"SELECT has_table_privilege('{it}', 't', 'SELECT')")]
+    assert readers == [group]
 
 
 def test_the_owner_of_the_target_can_import_and_a_stranger_cannot(source, target, lightcone):

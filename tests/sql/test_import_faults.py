@@ -155,12 +155,15 @@ def test_restricted_rows_pass_through_no_other_region(start_cluster):
     outside, inside = at(cluster, US), at(cluster, EU)
     with source_server() as server:
         execute(source := create_source(server, "shop"), PEOPLE)
+        execute(source, "CREATE MATERIALIZED VIEW names AS SELECT name FROM users")
         Import(source, outside, "--schema-only").result()
         outside.alter(f'SET PRIMARY REGION "{US}"')
         localities = {"countries": "GLOBAL", "users": "REGIONAL BY ROW", "pay": f'REGIONAL IN "{EU}"'}
         execute(outside, "".join(f"ALTER TABLE {table} SET LOCALITY {locality};" for table, locality in localities.items()))
         outside.alter(f'ADD SUPER REGION europe VALUES "{EU}"')
         assert f"must not pass through {US}" in Import(source, outside, "--follow").error()
+        assert "materialized view public.names" in Import(source, inside, "--follow").error()
+        execute(inside, "DROP MATERIALIZED VIEW names")
         with Import(source, inside, "--follow") as running:
             running.wait_ready()
             execute(source, "TRUNCATE pay; INSERT INTO pay (note) VALUES ('canary-three'); UPDATE users SET name = 'canary-four'")
@@ -171,3 +174,19 @@ def test_restricted_rows_pass_through_no_other_region(start_cluster):
     cluster.wait_converged(has_restricted_data=True)
     found = {it: subprocess.run(["grep", "-rqa", "canary-", cluster.directory(it)], check=False).returncode == 0 for it in (US, EU, AP)}
     assert found == {US: False, EU: True, AP: False}
+
+
+def test_a_region_drops_the_values_that_it_has_borrowed_from_a_sequence(start_cluster):
+    cluster = start_cluster(options=NEARBY)
+    main, other = at(cluster, US), at(cluster, EU)
+    with source_server() as server:
+        execute(source := create_source(server, "shop"), "CREATE TABLE t (id serial PRIMARY KEY)")
+        execute(source, "INSERT INTO t SELECT nextval('t_id_seq') FROM generate_series(1, 20)")
+        Import(source, main, "--schema-only").result()
+        main.alter(f'SET PRIMARY REGION "{US}"')
+        execute(main, "ALTER TABLE t SET LOCALITY REGIONAL BY ROW")
+        execute(other, "BEGIN; INSERT INTO t DEFAULT VALUES; ROLLBACK")
+        Import(source, main).result()
+    cluster.wait_converged()
+    with other.connect() as connection:
+        assert value(connection, "INSERT INTO t DEFAULT VALUES RETURNING id") > 20

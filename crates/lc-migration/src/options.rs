@@ -154,14 +154,17 @@ impl ImportOptions {
 }
 
 impl TransferOptions {
-    /// Whether the patterns select an object of PostgreSQL. They may leave out the schema `public`.
+    /// Whether the patterns select an object of PostgreSQL.
     pub fn selects_object(&self, name: &str, is_table: bool) -> bool {
-        let names = [name, name.strip_prefix("public.").unwrap_or(name)];
-        let matches = |pattern: &String| {
-            names.iter().any(|name| name == pattern || lc_db::matches_pattern(pattern.as_bytes(), name.as_bytes()))
-        };
+        let matches = |pattern: &String| Self::names_object(pattern, name);
         (!is_table || self.patterns.is_empty() || self.patterns.iter().any(matches))
             && !self.exclude.iter().any(matches)
+    }
+
+    /// A pattern may leave out the schema `public`.
+    pub fn names_object(pattern: &str, name: &str) -> bool {
+        let names = [name, name.strip_prefix("public.").unwrap_or(name)];
+        names.iter().any(|name| *name == pattern || lc_db::matches_pattern(pattern.as_bytes(), name.as_bytes()))
     }
 
     /// Whether the patterns select a key.

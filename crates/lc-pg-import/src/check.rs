@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use lc_migration::TransferOptions;
 use serde::Serialize;
 
 use crate::connection::Connection;
@@ -12,7 +13,7 @@ use crate::schema::Schema;
 use crate::source::{self, Database, Slot};
 use crate::target::{Survey, Target};
 use crate::trial::Trial;
-use crate::{identifier, joined, localities, sequences, some_of};
+use crate::{identifier, joined, localities, objects, sequences, some_of};
 
 #[derive(Clone, Serialize)]
 pub(crate) struct Problem {
@@ -55,7 +56,8 @@ pub(crate) async fn run(import: &Import, mut target: Option<Target>) -> Result<(
         None => None,
     };
     let mut check = Check { import, source: &mut source, database: &database, schema: &schema };
-    let problems = check.problems(target.as_mut().zip(survey.as_ref()), true).await?;
+    let mut problems = check.problems(target.as_mut().zip(survey.as_ref()), true).await?;
+    problems.extend(check.large_rows().await?);
     let suggestions = localities::suggest(&mut source, &schema).await?;
     let mut text = match problems.len() {
         0 => format!("no problems: {} tables can be imported and followed", schema.leaves().count()),
@@ -95,6 +97,7 @@ impl Check<'_> {
             let error = trial.refusal(&self.database.definition("trial")).await?;
             problems.extend(error.map(|error| Problem::new("the database", error.message, remedy)));
         }
+        problems.extend(self.unmatched_patterns());
         let roles = Roles::read(self.source, self.schema).await?;
         let remedy = |name| format!("ALTER ROLE {} RENAME TO …, with only letters, digits and -_.@", identifier(name));
         problems.extend(
@@ -113,6 +116,36 @@ impl Check<'_> {
         }
         if let Some((target, survey)) = target {
             problems.extend(self.target(target, survey).await?);
+        }
+        Ok(problems)
+    }
+
+    fn unmatched_patterns(&self) -> Vec<Problem> {
+        let TransferOptions { patterns, exclude, .. } = &self.import.options.transfer;
+        let is_unmatched = |pattern: &&String| self.schema.unmatched.contains(pattern);
+        for pattern in exclude.iter().filter(is_unmatched) {
+            self.import.report.warn(format!("--exclude '{pattern}' matches no object"));
+        }
+        let problem = |it| Problem::new(format!("--match '{it}'"), "it matches no table", "Name it as schema.table");
+        patterns.iter().filter(is_unmatched).map(problem).collect()
+    }
+
+    /// Scans the tables that have values of more than about 2 kB. An import finds such rows when it copies them.
+    async fn large_rows(&mut self) -> Result<Vec<Problem>> {
+        let mut problems = Vec::new();
+        for row in self.source.query(ROW_SIZES).await?.rows {
+            let table = self.schema.leaves().find(|it| it.id() == row[0] && it.is_readable && !it.hides_rows);
+            let Some(table) = table else { continue };
+            let query = format!("SELECT count(*) FROM ONLY {} WHERE {} > {ROW_BYTES_MAX}", table.ident, row[1]);
+            let count = self.source.value(&query).await?;
+            if count != "0" {
+                let remedy = format!("Shorten those that this finds, or pass --exclude '{}': {query}", table.name);
+                problems.push(Problem::new(
+                    format!("table {}", table.name),
+                    format!("rows above 8 MiB: {count}"),
+                    remedy,
+                ));
+            }
         }
         Ok(problems)
     }
@@ -275,6 +308,17 @@ impl Check<'_> {
                 Problem::new(&label, format!("its trigger {trigger} would fire for imported rows"), remedy)
             }));
         }
+        for view in objects::views_to_fill(self.schema, target).await? {
+            let trial = format!("BEGIN; {}{view}; ROLLBACK", objects::REFRESH);
+            match target.open().await?.execute(&trial).await {
+                Err(error) if error.lacks_right() => problems.push(Problem::new(
+                    format!("materialized view {view}"),
+                    "it cannot be filled, because it would copy restricted rows, or belongs to another user",
+                    "Drop it in the target, or replace it there with a view",
+                )),
+                outcome => outcome?,
+            }
+        }
         if problems.is_empty() {
             let sequences = sequences::list(self.source, self.schema).await?;
             match sequences::counterparts(target, &sequences).await {
@@ -286,6 +330,13 @@ impl Check<'_> {
     }
 }
 
+const ROW_BYTES_MAX: u64 = 8 << 20;
+/// For each table, an expression for the size of a row. It reads no large value, so it counts JSON and arrays as compressed.
+const ROW_SIZES: &str = "
+    SELECT 'pg_class/' || c.oid, string_agg(format('coalesce(%s(%I), 0)::int8',
+        CASE WHEN atttypid = ANY ('{text,varchar,bytea}'::regtype[]) THEN 'octet_length' ELSE 'pg_column_size' END, attname), ' + ')
+    FROM pg_class c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND attlen = -1 AND NOT attisdropped
+    WHERE c.oid >= 16384 AND relkind = 'r' AND pg_relation_size(nullif(reltoastrelid, 0)) > 0 GROUP BY c.oid";
 const WAL_LEVEL_REMEDY: &str = "Set wal_level = logical, and restart the server. On Amazon RDS the parameter is \
     rds.logical_replication = 1, and on Cloud SQL the flag cloudsql.logical_decoding = on";
 const UNLIMITED_WARNING: &str = "the source has no max_slot_wal_keep_size, so an import that is killed while it follows \

@@ -33,7 +33,7 @@ pub(crate) async fn differences(
         let (expected, found) = both.map_err(|error| error.about(&table.name))?;
         if expected != found {
             differing.push(match expected.rows == found.rows {
-                true => format!("{} (other values in its {} rows)", table.name, found.rows),
+                true => format!("{} (at least one of its {} rows)", table.name, found.rows),
                 false => format!("{} ({} rows instead of {})", table.name, found.rows, expected.rows),
             });
         }

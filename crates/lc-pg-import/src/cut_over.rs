@@ -118,21 +118,44 @@ impl Attempt<'_> {
         let mut reader = self.target.reader();
         reader.execute("").await?;
         report.announce_switch()?;
+        let watch_until = report.elapsed() + WATCH_TIME;
         let difference = compare::differences(&mut snapshot, reader, &tables, report).await?;
         drop(snapshot);
-        let end = self.end_of_log().await?;
-        if Stream::open(self, position).await?.has_changes(end).await? {
-            let remedy = "stop its clients, and run the import again, which applies them and compares the tables";
-            return Err(Error::fatal("the source has taken writes after the cut-over, which Lightcone lacks")
-                .with_remedy(remedy));
-        } else if let Some(error) = difference {
-            // Further changes cannot make the tables equal, so the slot is of no use.
-            self.import.keeps_slot.set(false);
-            return Err(error.with_remedy(
-                "if no application has switched to Lightcone, repeat the import with --delete-extra, which copies all again",
+        let Some(error) = difference else {
+            self.refresh_views().await?;
+            return self.require_no_writes(position, watch_until).await;
+        };
+        self.require_no_writes(position, Duration::ZERO).await?;
+        // Further changes cannot make the tables equal, so the slot is of no use.
+        self.import.keeps_slot.set(false);
+        Err(error.with_remedy(
+            "if no application has switched to Lightcone, repeat the import with --delete-extra, which copies all again",
+        ))
+    }
+
+    /// A client that writes now and then can pass for stopped at the cut-over, so this watches the source for longer.
+    async fn require_no_writes(&mut self, position: Lsn, until: Duration) -> Result<()> {
+        let (mut stream, report) = (Stream::open(self, position).await?, &self.import.report);
+        report.enter(Phase::Watching);
+        loop {
+            let (is_last, end) = (report.elapsed() >= until, self.end_of_log().await?);
+            if stream.has_changes(end).await? {
+                let remedy = "stop its clients, and run the import again, which applies them and compares the tables";
+                return Err(Error::fatal("the source has taken writes after the cut-over, which Lightcone lacks")
+                    .with_remedy(remedy));
+            } else if is_last {
+                break;
+            }
+            tokio::time::sleep(QUIET_TIME).await;
+        }
+        let users = self.source.column(OTHER_CLIENTS).await?;
+        if !users.is_empty() {
+            let users = some_of(users);
+            report.warn(format!(
+                "later writes are not imported, and these users are still connected to the source: {users}"
             ));
         }
-        self.refresh_views().await
+        Ok(())
     }
 }
 
@@ -140,8 +163,12 @@ impl Attempt<'_> {
 const WRITERS: &str = "SELECT 'the transaction of process ' || pid FROM pg_stat_activity \
     WHERE datname = current_database() AND backend_xid IS NOT NULL AND usesysid IS NOT NULL \
     UNION ALL SELECT 'the prepared transaction ' || gid FROM pg_prepared_xacts WHERE database = current_database()";
+const OTHER_CLIENTS: &str = "SELECT DISTINCT usename FROM pg_stat_activity WHERE datname = current_database() \
+    AND usesysid IS NOT NULL AND application_name <> current_setting('application_name')";
 /// A source that commits no change for this long counts as stopped.
-const QUIET_TIME: Duration = Duration::from_millis(300);
+const QUIET_TIME: Duration = Duration::from_secs(1);
+/// The slot stays for at least this long after applications may switch. It is no part of their pause.
+const WATCH_TIME: Duration = Duration::from_secs(10);
 /// The changes of this time share one commit.
 const ROUND_PAUSE: Duration = Duration::from_millis(100);
 const SCHEMA_CHECK_EVERY: Duration = Duration::from_secs(2);

@@ -56,7 +56,9 @@ struct Parts {
 }
 
 pub(crate) fn after_scheme(url: &str) -> Option<&str> {
-    url.strip_prefix("postgresql://").or_else(|| url.strip_prefix("postgres://"))
+    // SQLAlchemy's URLs name a driver, as in `postgresql+psycopg`.
+    let (scheme, rest) = url.split_once("://")?;
+    matches!(scheme.split('+').next(), Some("postgresql" | "postgres")).then_some(rest)
 }
 
 impl Endpoint {

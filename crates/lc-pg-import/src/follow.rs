@@ -72,7 +72,7 @@ impl Stream {
     }
 
     /// Whether the source has changed an imported table between the stream's position and `goal`.
-    pub async fn has_changes(mut self, goal: Lsn) -> Result<bool> {
+    pub async fn has_changes(&mut self, goal: Lsn) -> Result<bool> {
         while self.received < goal {
             if matches!(self.next().await?, Message::Change(..) | Message::Truncate(_)) {
                 return Ok(true);

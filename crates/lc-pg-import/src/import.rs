@@ -29,6 +29,8 @@ pub(crate) struct Import {
     /// Whether a later process can resume from the slot.
     pub keeps_slot: Cell<bool>,
     is_cutting_over: Cell<bool>,
+    /// Set once the target has recorded the import.
+    id: Cell<Option<u64>>,
 }
 
 pub(crate) struct Attempt<'a> {
@@ -48,8 +50,8 @@ pub(crate) async fn run(options: ImportOptions, process: Process) -> std::result
     for endpoint in [&from].into_iter().chain(&to).filter(|it| it.is_exposed()) {
         report.warn(format!("{endpoint}: no certificate is checked; pass {}-authority", endpoint.option));
     }
-    let (slot, keeps_slot, is_cutting_over) = Default::default();
-    let import = Import { options, from, retry_for, report, slot, keeps_slot, is_cutting_over };
+    let (slot, keeps_slot, is_cutting_over, id) = Default::default();
+    let import = Import { options, from, retry_for, report, slot, keeps_slot, is_cutting_over, id };
     let stop = (process.stop_signal)()?;
     let work = async {
         tokio::select! {
@@ -59,6 +61,9 @@ pub(crate) async fn run(options: ImportOptions, process: Process) -> std::result
     };
     let failure = match import.report.during(work).await {
         Ok(()) => None,
+        Err(error) if error.code == "54000" && error.remedy.is_none() => {
+            Some(format!("{error}; --check finds the rows that are too large{}", import.leave_source().await))
+        }
         Err(error) => Some(format!("{error}{}", import.leave_source().await)),
     };
     let printed = import.report.print_result(failure.as_deref()).err().map(|error| error.to_string());
@@ -170,11 +175,13 @@ impl<'a> Attempt<'a> {
         let (database, schema) =
             (Database::read(&mut source).await?, source::read_schema(&mut source, &import.options.transfer).await?);
         let survey = target.survey(&schema).await?;
-        if survey
-            .as_ref()
-            .and_then(|it| it.state.as_ref())
-            .is_none_or(|state| state.position.is_none() && !state.is_done)
-        {
+        let earlier = survey.as_ref().and_then(|it| it.state.as_ref());
+        if import.id.get().is_some_and(|id| earlier.is_none_or(|state| state.id != id)) {
+            import.keeps_slot.set(false);
+            return Err(Error::fatal("the target database has been dropped, or restored to a time before the import")
+                .with_remedy("run the command again to start over"));
+        }
+        if earlier.is_none_or(|state| state.position.is_none() && !state.is_done) {
             let mut check = Check { import, source: &mut source, database: &database, schema: &schema };
             check.require(survey.as_ref().map(|survey| (&mut target, survey))).await?;
         }
@@ -190,6 +197,7 @@ impl<'a> Attempt<'a> {
                 state.create(&target).await.map(|()| state)?
             }
         };
+        import.id.set(Some(state.id));
         let slot = Slot::new(state.id);
         if !slot.claim(&mut source).await? {
             return Err(Error::temporary("another process runs this import"));
@@ -216,6 +224,9 @@ impl<'a> Attempt<'a> {
         }
         self.slot.remove(&mut self.source).await?;
         self.import.slot.take();
+        for Slot { name } in Slot::all(&mut self.source).await? {
+            report.warn(format!("the source still has {name} of another import; unless that goes on, run --abandon"));
+        }
         if options.schema_only {
             report.progress().summary = Some(format!("created the schema, with {} objects", self.schema.objects.len()));
         }
@@ -226,7 +237,7 @@ impl<'a> Attempt<'a> {
         let (resumed, roles) = (self.resumed_position().await?, Roles::read(&mut self.source, &self.schema).await?);
         if resumed.is_none() {
             self.import.report.enter(Phase::Creating);
-            roles.create(&mut self.target, &self.import.report).await?;
+            roles.create(&mut self.target, &self.import.report, self.state.created == 0).await?;
             self.create_objects(Stage::BeforeRows).await?;
         }
         let survey = self.target.survey(&self.schema).await?.ok_or_else(State::conflict)?;
@@ -288,6 +299,8 @@ impl<'a> Attempt<'a> {
     async fn copy(&mut self, tables: &[Destination]) -> Result<Option<Lsn>> {
         let (import, report, tables) = (self.import, &self.import.report, Vec::from_iter(tables));
         report.enter(Phase::Waiting);
+        self.state.has_sequences = false;
+        self.target.execute(&State::assignment(&[("sequences", "false")])).await?;
         let (mut snapshot, position) = if import.options.follow {
             self.slot.remove(&mut self.source).await?;
             let present = source::read_schema(&mut self.source, &import.options.transfer).await?;

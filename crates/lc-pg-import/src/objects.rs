@@ -3,7 +3,8 @@
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::import::Attempt;
-use crate::schema::{Object, Stage};
+use crate::schema::{Object, Schema, Stage};
+use crate::target::{State, Target};
 use crate::{literal, sequences};
 
 impl Attempt<'_> {
@@ -35,20 +36,30 @@ impl Attempt<'_> {
 
     pub async fn advance_sequences(&mut self) -> Result<()> {
         let sequences = sequences::list(&mut self.source, &self.schema).await?;
-        sequences::advance(&mut self.source, &mut self.target, &sequences).await
+        sequences::advance(&mut self.source, &mut self.target, &sequences, self.state.has_sequences).await?;
+        self.state.has_sequences = true;
+        self.target.execute(&State::assignment(&[("sequences", "true")])).await
     }
 
     /// Fills the materialized views that the source has filled. Logical replication does not carry their rows.
     pub async fn refresh_views(&mut self) -> Result<()> {
-        let statements = self.schema.objects.iter().filter(|it| it.is("refresh")).filter_map(|it| it.sql.as_deref());
-        for (sql, view) in statements.filter_map(|sql| Some((sql, sql.strip_prefix("REFRESH MATERIALIZED VIEW ")?))) {
-            let exists = format!("SELECT relkind = 'm' FROM pg_class WHERE oid = to_regclass({})", literal(view));
-            if self.target.retrying(async |target| target.value(&exists).await).await? == "t" {
-                self.target.execute(sql).await?;
-            }
+        for view in views_to_fill(&self.schema, &mut self.target).await? {
+            self.target.execute(&format!("{REFRESH}{view}")).await.map_err(|error| error.about(view))?;
         }
         Ok(())
     }
+}
+
+/// The materialized views that are filled at the source, and exist in the target.
+pub(crate) async fn views_to_fill<'a>(schema: &'a Schema, target: &mut Target) -> Result<Vec<&'a str>> {
+    let mut views = Vec::new();
+    for view in schema.objects.iter().filter_map(|it| it.sql.as_deref()?.strip_prefix(REFRESH)) {
+        let exists = format!("SELECT relkind = 'm' FROM pg_class WHERE oid = to_regclass({})", literal(view));
+        if target.retrying(async |target| target.value(&exists).await).await? == "t" {
+            views.push(view);
+        }
+    }
+    Ok(views)
 }
 
 async fn create(target: &mut Connection, objects: &[Object], has_rows: bool) -> Result<()> {
@@ -63,6 +74,7 @@ async fn create(target: &mut Connection, objects: &[Object], has_rows: bool) -> 
     Ok(())
 }
 
+pub(crate) const REFRESH: &str = "REFRESH MATERIALIZED VIEW ";
 /// Objects in one transaction. An index or a constraint of a larger table has its own, so that a failure repeats little.
 const AT_ONCE: usize = 50;
 const SMALL_BYTES_MAX: u64 = 1 << 20;

@@ -28,6 +28,8 @@ pub(crate) enum Phase {
     CuttingOver,
     /// The last comparison, during which applications may switch.
     Comparing,
+    /// For late writes at the source.
+    Watching,
 }
 
 #[derive(Default, Serialize)]
@@ -150,6 +152,7 @@ impl Report {
             }
             Phase::CuttingOver => "cutting over".to_owned(),
             Phase::Comparing => format!("applications can switch to Lightcone now; comparing: {verified} rows"),
+            Phase::Watching => "watching the source for late writes".to_owned(),
         };
         let lag = [lag_ms.map(|ms| format!("{ms} ms")), lag_bytes.map(|bytes| format!("{bytes} bytes"))];
         let lag =

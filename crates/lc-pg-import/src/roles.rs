@@ -24,8 +24,20 @@ struct Role {
     is_admitted: bool,
     privileges: Vec<String>,
     may_create_in_public: bool,
-    /// Also those of which it is a member through others.
+    lacks_public: bool,
+    has_expired: bool,
+    /// `VALID UNTIL` or `CONNECTION LIMIT`.
+    has_limits: bool,
+    /// Those whose privileges it inherits, also through others.
     groups: Vec<String>,
+    /// Those whose privileges it has only after `SET ROLE`.
+    uninherited_groups: Vec<String>,
+}
+
+impl Role {
+    fn may_connect(&self) -> bool {
+        self.can_login && !self.has_expired && self.privileges.iter().any(|it| it == "CONNECT")
+    }
 }
 
 /// A row of `defaults.sql`.
@@ -52,7 +64,8 @@ impl Roles {
         named.extend(presets.iter().filter(|it| it.is_privilege).flat_map(|it| it.roles.clone()));
         named.extend(all.iter().filter(|role| role.is_owner || role.is_admitted).map(|role| role.name.clone()));
         all.retain(|role| {
-            named.contains(&role.name) || role.can_login && role.groups.iter().any(|it| named.contains(it))
+            let mut groups = role.groups.iter().chain(&role.uninherited_groups);
+            named.contains(&role.name) || role.may_connect() && groups.any(|it| named.contains(it))
         });
         presets.retain(|preset| preset.roles.iter().all(|name| all.iter().any(|role| role.name == *name)));
         Roles { used: all, presets }
@@ -66,7 +79,7 @@ impl Roles {
 
     /// Each of the user's groups that is imported or predefined, and whether Lightcone can have that membership.
     fn groups<'a>(&'a self, user: &'a Role) -> impl Iterator<Item = (&'a str, bool)> {
-        user.groups.iter().filter(|_| user.can_login).filter_map(|name| {
+        user.groups.iter().filter(|_| user.may_connect()).filter_map(|name| {
             let group = self.used.iter().find(|role| role.name == *name);
             group
                 .map(|it| !it.can_login)
@@ -81,11 +94,25 @@ impl Roles {
         let lost = self.used.iter().flat_map(|user| {
             self.groups(user).filter(|it| !it.1).map(move |(group, _)| format!("{} in {group}", user.name))
         });
+        let uninherited = self.used.iter().filter(|it| it.may_connect()).flat_map(|user| {
+            let groups = user.uninherited_groups.iter().filter(|name| self.used.iter().any(|it| it.name == **name));
+            groups.map(move |group| format!("{} in {group}", user.name))
+        });
         let warnings = [
             (
-                names(|it| it.can_login),
+                names(Role::may_connect),
                 "passwords cannot be copied, so run ALTER USER … PASSWORD in Lightcone for these users",
             ),
+            (
+                names(|it| it.can_login && !it.may_connect()),
+                "any privilege admits a user in Lightcone, so set no password for these, whom the source locks out",
+            ),
+            (names(|it| it.may_connect() && it.has_limits), "Lightcone has no VALID UNTIL or CONNECTION LIMIT for"),
+            (
+                names(|it| it.may_connect() && it.lacks_public),
+                "the schema public needs no USAGE in Lightcone, so these users can use their privileges in it",
+            ),
+            (some_of(uninherited), "members always inherit in Lightcone, so these memberships are not imported"),
             (names(|it| it.is_superuser), "these superusers only get all privileges in this database"),
             (
                 names(|it| it.bypasses_policies && !it.is_superuser),
@@ -100,11 +127,16 @@ impl Roles {
     }
 
     /// Creates the missing ones. Only a superuser can; for another user, they must exist.
-    pub async fn create(&self, target: &mut Target, report: &Report) -> Result<()> {
+    pub async fn create(&self, target: &mut Target, report: &Report, is_first: bool) -> Result<()> {
         let is_superuser = "SELECT rolsuper FROM pg_roles WHERE rolname = current_user";
         let is_superuser = target.retrying(async |connection| connection.value(is_superuser).await).await? == "t";
         let existing =
             target.retrying(async |connection| connection.column("SELECT rolname FROM pg_roles").await).await?;
+        let others = self.used.iter().map(|it| &it.name).filter(|name| **name != target.endpoint.user);
+        let shared = some_of(others.filter(|name| is_first && existing.contains(name)));
+        if !shared.is_empty() {
+            report.warn(format!("these roles exist in Lightcone, and keep their passwords and other rights: {shared}"));
+        }
         let (database, mut grants) = (identifier(&target.endpoint.database), Vec::new());
         for role in &self.used {
             let name = identifier(&role.name);
@@ -118,7 +150,8 @@ impl Roles {
             if role.is_owner && is_superuser {
                 grants.push(format!("ALTER DATABASE {database} OWNER TO {name}"));
             } else if role.is_owner || role.is_superuser {
-                grants.push(format!("GRANT pg_database_owner TO {name}"));
+                grants
+                    .extend((role.name != target.endpoint.user).then(|| format!("GRANT pg_database_owner TO {name}")));
             } else if role.privileges.iter().any(|it| it == "CONNECT") {
                 grants.push(format!("GRANT {} ON DATABASE {database} TO {name}", role.privileges.join(", ")));
                 grants.extend(role.may_create_in_public.then(|| format!("GRANT CREATE ON SCHEMA public TO {name}")));
@@ -160,6 +193,7 @@ mod tests {
         let role = |(name, can_login, groups): (&str, bool, &str)| Role {
             name: name.to_owned(),
             can_login,
+            privileges: vec!["CONNECT".to_owned()],
             groups: groups.split_whitespace().map(str::to_owned).collect(),
             ..Role::default()
         };

@@ -25,6 +25,8 @@ pub(crate) struct Schema {
     pub tables: Vec<Table>,
     /// Objects that are not excluded themselves, but need one that is.
     pub left_out: Vec<String>,
+    /// The patterns of `--match` that name no table, and those of `--exclude` that name no object.
+    pub unmatched: Vec<String>,
     /// The roles that own objects or have privileges on them.
     pub roles: BTreeSet<String>,
     /// Privileges that Lightcone cannot have, each with the names of the objects.
@@ -137,11 +139,15 @@ impl Schema {
             sql: Some(table.definition()),
             ..Object::default()
         }));
+        let names = |pattern: &String, name: &String| TransferOptions::names_object(pattern, name);
+        let matching = selection.patterns.iter().filter(|pattern| !tables.iter().any(|it| names(pattern, &it.name)));
+        let excluding = selection.exclude.iter().filter(|pattern| !objects.iter().any(|it| names(pattern, &it.name)));
+        let unmatched = matching.chain(excluding).cloned().collect();
         let is_selected = |object: &Object| selection.selects_object(&object.name, object.is("table"));
         let (mut objects, left_out) = order::arrange(objects, &dependencies, is_selected);
         let places: BTreeMap<_, _> = objects.iter().enumerate().map(|(at, it)| (it.id.clone(), at)).collect();
         tables.retain(|table| places.contains_key(&table.id()));
-        let mut schema = Schema { tables, left_out, ..Schema::default() };
+        let mut schema = Schema { tables, left_out, unmatched, ..Schema::default() };
         for Access { id, sql, warning, roles } in access {
             let Some(object) = places.get(&id).map(|at| &mut objects[*at]) else { continue };
             object.access.extend(sql);
@@ -189,7 +195,7 @@ impl Schema {
 
 pub(crate) fn changed_error(objects: &str) -> Error {
     Error::fatal(format!("the schema of the source has changed since the import began: {objects}")).with_remedy(
-        "drop the target database and start again. If you have only created an object, or changed --match or \
-         --exclude, undo that or exclude the object, and resume",
+        "run --abandon, drop the target database and start again. If you have only created an object, or changed \
+         --match or --exclude, undo that or exclude the object, and resume",
     )
 }

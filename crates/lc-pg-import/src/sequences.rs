@@ -25,8 +25,14 @@ pub(crate) async fn list(source: &mut Connection, schema: &Schema) -> Result<Vec
     source.records(&format!("{SEQUENCES} WHERE 'pg_class/' || c.oid = ANY ('{{{ids}}}')")).await
 }
 
-/// Never moves a used sequence back, because an application may have taken values from it since an earlier attempt.
-pub(crate) async fn advance(source: &mut Connection, target: &mut Target, sequences: &[Sequence]) -> Result<()> {
+/// Never moves a used sequence back. One that is ahead is set too, so that other regions drop the values that they have
+/// borrowed, unless it `may_be_in_use`: an application could then take a value between the read and the write.
+pub(crate) async fn advance(
+    source: &mut Connection,
+    target: &mut Target,
+    sequences: &[Sequence],
+    may_be_in_use: bool,
+) -> Result<()> {
     for sequences in sequences.chunks(AT_ONCE) {
         let reads = sequences.iter().map(|it| format!("SELECT last_value, is_called FROM {};", it.ident));
         let values = source.query(&reads.collect::<String>()).await?.rows;
@@ -34,7 +40,10 @@ pub(crate) async fn advance(source: &mut Connection, target: &mut Target, sequen
         let set = |((sequence, name), value): ((&Sequence, &String), &Vec<String>)| {
             let (last, is_called, sign) = (&value[0], value[1] == "t", if sequence.is_ascending { '<' } else { '>' });
             let is_behind = format!("NOT is_called OR last_value {sign} {last}");
-            format!("SELECT pg_catalog.setval({}, '{last}', {is_called}) FROM {name} WHERE {is_behind};", literal(name))
+            let set = format!("SELECT pg_catalog.setval({}", literal(name));
+            let renewal = format!("{set}, last_value) FROM {name} WHERE NOT ({is_behind});");
+            let renewal = if may_be_in_use { "" } else { &renewal };
+            format!("{renewal}{set}, '{last}', {is_called}) FROM {name} WHERE {is_behind};")
         };
         target.execute(&sequences.iter().zip(&names).zip(&values).map(set).collect::<String>()).await?;
     }

@@ -92,7 +92,9 @@ impl Trial {
 fn refused(object: &Object, label: String, error: Error) -> Problem {
     // Other hints are about typing errors.
     let hint = error.remedy.filter(|_| error.code == "0A000" || error.code == "42704");
-    let advice = hint.as_deref().map_or("Change it at the source", |hint| hint.trim_end_matches('.'));
+    let usual =
+        if error.code == "42601" { "Use only the SQL of PostgreSQL 15 in it" } else { "Change it at the source" };
+    let advice = hint.as_deref().map_or(usual, |hint| hint.trim_end_matches('.'));
     Problem::new(label, error.message, format!("{advice}, or pass --exclude '{}'", object.name))
 }
 

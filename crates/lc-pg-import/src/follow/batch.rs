@@ -1,6 +1,6 @@
 //! One transaction in the target, which holds whole transactions of the source and the position after them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::io;
 
 use bytes::{BufMut, Bytes, BytesMut};
@@ -9,6 +9,7 @@ use postgres_protocol::message::frontend;
 
 use crate::connection::Connection;
 use crate::error::{Error, Result};
+use crate::some_of;
 use crate::source::Lsn;
 use crate::statements::Statement;
 use crate::target::State;
@@ -87,7 +88,9 @@ impl<'a> Batch<'a> {
 
     async fn send(&mut self) -> Result<()> {
         self.target.queue(|out| Ok(frontend::sync(out)))?;
-        let counts = self.target.outcome().await?.counts;
+        let tables = || some_of(BTreeSet::from_iter(self.unanswered.iter().flatten().filter(|it| **it != POSITION)));
+        let explain = |error: Error| error.about(format_args!("applying changes of {}", tables()));
+        let counts = self.target.outcome().await.map_err(explain)?.counts;
         self.unanswered_bytes = 0;
         let mut checked =
             self.unanswered.drain(..).enumerate().filter_map(|(at, table)| Some((table?, counts.get(at))));

@@ -19,6 +19,8 @@ pub(crate) struct State {
     pub created: usize,
     /// The target has exactly the source's commits before it. `None` until a copy with a slot is complete.
     pub position: Option<Lsn>,
+    /// Whether the sequences were advanced after the copy, so that applications may have begun to use them.
+    pub has_sequences: bool,
     /// Whether the last comparison has succeeded, so that only the removal of the slot and of this state is left.
     pub is_done: bool,
 }
@@ -39,6 +41,7 @@ impl State {
             access_hash: value("access").to_owned(),
             created: value("created").parse().map_err(|_| invalid())?,
             position: Some(value("position")).filter(|text| !text.is_empty()).map(Lsn::parse).transpose()?,
+            has_sequences: value("sequences") == "true",
             is_done: value("done") == "true",
         }))
     }

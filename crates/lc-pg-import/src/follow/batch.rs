@@ -87,7 +87,10 @@ impl<'a> Batch<'a> {
     }
 
     async fn send(&mut self) -> Result<()> {
-        self.target.queue(|out| Ok(frontend::sync(out)))?;
+        self.target.queue(|out| {
+            frontend::sync(out);
+            Ok(())
+        })?;
         let tables = || some_of(BTreeSet::from_iter(self.unanswered.iter().flatten().filter(|it| **it != POSITION)));
         let explain = |error: Error| error.about(format_args!("applying changes of {}", tables()));
         let counts = self.target.outcome().await.map_err(explain)?.counts;

@@ -204,13 +204,17 @@ impl Node {
     }
 
     async fn push_to(&self, number: u16, request: &Request, limit: Duration) -> Result<(), Refusal> {
-        let deadline = self.now() + LEADER_MAX;
+        let mut deadline = self.now() + LEADER_MAX;
         let version: u64 = loop {
-            let leader = self.shards.map.read().leader_of(number);
+            let (leader, time_left) = (self.shards.map.read().leader_of(number), deadline.saturating_sub(self.now()));
             let outcome = match leader {
                 Some(address) => while_alive(self, &address, self.request_shard(&address, request, limit)).await,
                 None => Err(Refusal::new(RefusalKind::Unreachable, "it is unreachable, or has no leader")),
             };
+            // A former leader answers only after its collapse of a table, which must not use up the time for an election.
+            if outcome.as_ref().is_err_and(|it| it.text == NOT_THE_LEADER) {
+                deadline = self.now() + time_left;
+            }
             match outcome {
                 Err(it) if it.kind == RefusalKind::Unreachable && self.now() < deadline => {}
                 outcome => break outcome?,

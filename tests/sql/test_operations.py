@@ -60,6 +60,19 @@ def test_a_raised_dial_prevents_no_removal(nodes):
     assert value(Database(first.port + 3, "shop").connect(), "UPDATE t SET n = 5 RETURNING n") == 5
 
 
+def test_a_database_still_follows_the_cluster_after_a_removal(nodes):
+    server = serve_sql(first := nodes.init(US))
+    first.start()
+    create_shop(server).close()
+    for _ in range(2):
+        nodes.join(first, US).start()
+    wait_until(lambda: policy(first)["policy"].get("failover") == "auto", "the dials have changed")
+    server.create("later")
+    first.cli("region", "remove-node", "3")
+    first.cli("shard", "enable")
+    wait_until(lambda: first.run("shard", "split", "--dry-run").returncode == 0, "a split is possible")
+
+
 def test_a_raised_failover_of_a_restricted_table_prevents_no_split(nodes):
     server = serve_sql(first := nodes.init(US))
     first.start()

@@ -13,6 +13,11 @@ pub fn is_automatic(note: &str) -> bool {
     note.strip_prefix(NOTE_OF_SQL) == Some(OPERATOR)
 }
 
+/// Whether the catalogue has written the version with this note by itself, for the removal of a node or a region.
+fn follows_removal(note: &str) -> bool {
+    note.contains(" left the cluster")
+}
+
 /// The dials that follow the size of the cluster: consensus, the ack, and whether the failover is manual.
 pub fn durability_dials(policy: &Policy) -> (bool, Ack, bool) {
     (policy.consensus, policy.ack, policy.failover == Failover::Manual)
@@ -22,6 +27,7 @@ pub fn durability_dials(policy: &Policy) -> (bool, Ack, bool) {
 pub fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
     let changes = table
         .changes_of(dials)
+        .filter(|(_, new)| !follows_removal(&new.note))
         .filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some() && new.policy.is_some());
     changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
 }
@@ -29,7 +35,8 @@ pub fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, d
 /// The dials that a statement or command has set last, if they were raised since.
 fn before_raising(table: &TableHistory) -> Option<PolicyChange> {
     let now = table.policy()?;
-    let changes = table.changes_of(durability_dials).filter(|(_, new)| new.policy.is_some());
+    let changes =
+        table.changes_of(durability_dials).filter(|(_, new)| new.policy.is_some() && !follows_removal(&new.note));
     let changes: Vec<_> = changes.filter_map(|(old, new)| Some((old.policy.as_ref()?, &new.note))).collect();
     let (first, _) = changes.into_iter().rev().take_while(|(_, note)| is_automatic(note)).last()?;
     Some(PolicyChange {
@@ -47,7 +54,8 @@ fn without_failover(catalogue: &Catalogue, table: &TableHistory) -> Option<Polic
     let (created_ms, has_regions) =
         (catalogue.database(name)?.created_ms, catalogue.partitions_of_database(name).count() > 1);
     let is_operators = is_set_by_operator(table, created_ms, durability_dials);
-    let follows = now.placement == Placement::Everywhere && (now.consensus || now.failover.is_auto() && !has_regions);
+    let needs_zones = now.failover.is_auto() || now.ack != Ack::Local;
+    let follows = now.placement == Placement::Everywhere && (now.consensus || needs_zones && !has_regions);
     (follows && !is_operators).then(|| PolicyChange {
         writers: now.consensus.then_some(Writers::Home(Home::Unsaid)),
         ack: Some(if has_regions { Ack::Majority } else { Ack::Local }),

@@ -16,7 +16,7 @@ from harness import wait_until
 NAMES = ("db1", "db2", "db3")
 SHIMS = ("runuser", "systemctl", "useradd")
 # One network for three machines: each has its ports plus a hundred times its number.
-PORTS = (6379, 7379, 8379)
+PORTS = (5432, 6379, 7379, 8379)
 BLOCK = re.compile(r"^```sh on ([a-z0-9 ]+)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND = re.compile(r"[^\n]*<<END\n.*?\nEND|[^\n]+", re.DOTALL)
 TOKEN = re.compile(r"--token ([0-9a-f]{98})")

@@ -128,7 +128,7 @@ def check_pruning(site: Site) -> None:
 def lose_the_ca_key(site: Site) -> None:
     site.destroy("db1")
     site.machines["db3"].run(f"echo {site.run('db2', f'cat {NODE}/http.token')} > /tmp/db2.token")
-    site.follow(section(RECOVERY, "## Recover from the loss of the CA key"))
+    site.follow(section("operate/lost-ca.md"))
     for name in ("db2", "db3"):
         site.run(name, f"grep -c BEGIN {NODE}/authority.pem", "1")
         site.run(name, "systemctl restart lightcone")

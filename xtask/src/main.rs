@@ -83,7 +83,7 @@ const COMMANDS: &[Task] = &[
          --binary FILE packages a built program, --only KIND,… some kinds, --out DIR elsewhere",
         package::run,
     ),
-    ("manual", "build the manual as a searchable site under target/manual", manual::run),
+    ("manual", "build the manual and the contributors' book as searchable sites under target/manual", manual::run),
     ("docs", "run the marked command blocks of README.md and docs/", runnable_docs::run),
     (
         "bench",

@@ -1,5 +1,8 @@
-//! The manual: builds it with mdBook, and checks its index, its links, its wording and its search.
+//! The manual for users and the book for contributors: builds them with mdBook, and checks their indexes, links, wording,
+//! length and search.
 
+mod books;
+mod layout;
 mod links;
 mod page;
 
@@ -8,21 +11,16 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::{Failure, While};
 use crate::house::retired;
-use crate::setup::{conda, debian};
+use crate::setup::debian;
 use crate::{process, workspace};
 use page::Page;
 
-/// Builds the manual under the target directory.
+/// Builds both books under the target directory.
 pub fn run(_arguments: &[String]) -> Result<(), Failure> {
-    println!("open {}", build()?.join("index.html").display());
+    for book in books::build(&pages()?)? {
+        println!("open {}", book.join("index.html").display());
+    }
     Ok(())
-}
-
-fn build() -> Result<PathBuf, Failure> {
-    let book = workspace::target().join("manual");
-    let mut command = process::command(conda::mdbook()?);
-    process::output(command.arg("build").arg(workspace::root().join("docs")).arg("--dest-dir").arg(&book))?;
-    Ok(book)
 }
 
 /// Returns how many pages were read, or the findings.
@@ -30,6 +28,7 @@ pub fn check() -> Result<Result<usize, Vec<String>>, Failure> {
     let pages = pages()?;
     let mut findings = links::broken(&pages, &|path| workspace::root().join(path).exists());
     findings.extend(links::not_in_index(&pages));
+    findings.extend(layout::findings(&pages));
     for (path, page) in &pages {
         let found = page
             .prose
@@ -38,7 +37,8 @@ pub fn check() -> Result<Result<usize, Vec<String>>, Failure> {
         findings.extend(found.map(|(line, finding)| format!("{}:{line}: {finding}", path.display())));
     }
     debian::node()?;
-    process::run(process::command("node").arg(workspace::root().join("tests/manual/search.mjs")).arg(build()?))?;
+    let [manual, _] = books::build(&pages)?;
+    process::run(process::command("node").arg(workspace::root().join("tests/manual/search.mjs")).arg(manual))?;
     Ok(if findings.is_empty() { Ok(pages.len()) } else { Err(findings) })
 }
 

@@ -62,6 +62,7 @@ pub fn check() -> Result<Tally, Failure> {
     let _ = std::fs::remove_dir_all(&out);
     build(&programs::server(), &out, KINDS)?;
     debian::redis()?;
+    debian::psql()?;
     debian::package_test_tools()?;
     let mut command = process::command("unshare");
     // The tests mount file systems and use fixed ports. Their processes and mounts end with these namespaces.

@@ -1,7 +1,8 @@
 //! The commands in our documents, run as written. A fenced block marked `sh run` is run line by line:
 //!
 //! - `cargo xtask dev …` and `lightcone dev …` are started, and are ready before the next line;
-//! - `command   # => text` must print `text`, within ten seconds, since regions agree a moment later;
+//! - `command   # => text` must print `text`, within ten seconds, since regions agree a moment later. In `text`, `…`
+//!   stands for any output;
 //! - every other line must succeed; what follows a lone `#` is for the reader.
 //!
 //! A block marked `sh run pasted` is run as a whole, as its reader pastes it, and has no comments, which zsh would take for arguments. If the next
@@ -105,7 +106,7 @@ fn run_line(line: &Line, programs: &OsStr, world: &mut Option<Running>) -> Resul
     let deadline = Instant::now() + TIMEOUT;
     loop {
         let printed = process::output(&mut shell(&line.command, programs));
-        let holds = |text: &String| if line.pasted { has_in_order(text, prints) } else { text.trim() == prints };
+        let holds = |text: &String| if line.pasted { has_in_order(text, prints) } else { matches(text, prints) };
         if printed.as_ref().is_ok_and(holds) {
             return Ok(());
         }
@@ -120,6 +121,17 @@ fn run_line(line: &Line, programs: &OsStr, world: &mut Option<Running>) -> Resul
 fn has_in_order(text: &str, wanted: &str) -> bool {
     let mut lines = text.lines();
     wanted.lines().all(|wanted| lines.any(|line| line == wanted))
+}
+
+/// Whether `text` is what was promised. A promise with `…` also takes any white space for a space.
+fn matches(text: &str, promised: &str) -> bool {
+    let Some((first, others)) = promised.split_once('…') else {
+        return text.trim() == promised;
+    };
+    let (middle, last) = others.rsplit_once('…').unwrap_or(("", others));
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let inner = text.strip_prefix(first).and_then(|rest| rest.strip_suffix(last));
+    inner.and_then(|inner| middle.split('…').try_fold(inner, |rest, part| Some(rest.split_once(part)?.1))).is_some()
 }
 
 fn starts_a_world(command: &str) -> bool {
@@ -205,7 +217,7 @@ fn runnable_line(number: usize, line: &str) -> Option<Line> {
 
 #[cfg(test)]
 mod tests {
-    use super::{Line, has_in_order, runnable_lines};
+    use super::{Line, has_in_order, matches, runnable_lines};
 
     #[test]
     fn only_marked_blocks_are_run_and_promises_are_read() {
@@ -225,6 +237,13 @@ mod tests {
                 line(12, "set -e\nls\npwd", Some("a\nb"), true),
             ]
         );
+    }
+
+    #[test]
+    fn an_ellipsis_stands_for_any_output() {
+        assert!(matches("OK\n", "OK") && !matches("OK then", "OK"));
+        assert!(matches("ack\nread\nlocal\nregions", "…read local…") && matches("ERR a b c", "ERR …a…c"));
+        assert!(!matches("b a", "…a…b…") && !matches("no ERR", "ERR…") && !matches("ab", "ab…b"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::asked::{Asked, Behind};
 use crate::route::{Route, handle};
 use crate::{BoxFuture, Problem, routes};
 
-/// The shards that a route concerns. `docs/operate/shards.md` lists them for operators.
+/// The shards that a route concerns. `docs/reference/shards.md` lists them for operators.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Scope {
     /// The route runs commands, and each goes to the shard of its keys.

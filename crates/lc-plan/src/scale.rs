@@ -1,5 +1,5 @@
 //! Estimates for a cluster beyond the measured sizes: its shards, and the costs that grow with the number of regions.
-//! docs/operate/sizing.md has the measurements from which they are extrapolated.
+//! docs/reference/planning.md has the measurements from which they are extrapolated.
 
 use serde::Serialize;
 

@@ -93,7 +93,7 @@ fn regions(reading: &Reading) -> Vec<Finding> {
             found.extend(away.iter().map(|peer| {
                 let text = format!("node {} of {region} is unreachable from this node", peer.node);
                 let subject = format!("{region}/{}", peer.node);
-                let action = "start or replace the node: docs/operate/several-machines.md";
+                let action = "start or replace the node: docs/operate/failed-node.md";
                 Finding::new(Kind::NodeLost, Severity::Warning, &subject, text, action)
                     .after(delay_ms(&[peer], NODE_LOST_MS))
             }));

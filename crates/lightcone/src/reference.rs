@@ -53,20 +53,27 @@ fn option_row(option: &Arg) -> String {
 
 #[test]
 fn the_cli_reference_is_current() {
-    let mut page = "# Command line\n\nEvery command of `lightcone`, as `--help` describes it. This page is generated from the code.\n".to_owned();
+    let mut index =
+        "# Command line\n\nThe commands of `lightcone`, by topic. This page is generated from the code.\n".to_owned();
     let mut command = groups::command();
     command.build();
     for group in &GROUPS {
+        let topic = group.heading.to_lowercase();
+        let file = format!("cli/{}.md", topic.replace(' ', "-"));
         let introduction = group.introduction.map(|text| format!("{text}\n\n")).unwrap_or_default();
-        let row = |(name, summary)| format!("| [`{name}`](#lightcone-{name}) | {} |\n", inline(summary));
+        let row = |(name, summary)| format!("| [`{name}`]({file}#lightcone-{name}) | {} |\n", inline(summary));
         let rows: String = group.summaries(&command).map(row).collect();
-        write!(page, "\n## {}\n\n{introduction}| command | purpose |\n|---|---|\n{rows}", group.heading)
+        write!(index, "\n## {}\n\n{introduction}| command | purpose |\n|---|---|\n{rows}", group.heading)
             .expect("a String grows");
+        let mut page = format!(
+            "# Commands: {topic}\n\nEach command is shown as `--help` describes it. This page is generated from the code.\n"
+        );
         for name in group.commands {
-            write_command(&mut page, command.find_subcommand_mut(name).expect("a command"), 3);
+            write_command(&mut page, command.find_subcommand_mut(name).expect("a command"), 2);
         }
+        assert_is_current(&file, &page);
     }
-    assert_is_current("cli.md", &page);
+    assert_is_current("cli.md", &index);
 }
 
 #[test]

@@ -30,7 +30,7 @@ const ROOM_PATHS: &[&str] = &[
     "crates/lc-docs/",
     "crates/lightcone/src/commands/docs/",
     "docs/guides/documents.md",
-    "docs/reference/cli.md",
+    "docs/reference/cli/",
     "examples/editor/",
     "tests/applications/node/sockets.mjs",
     "tests/applications/python/with_channels.py",

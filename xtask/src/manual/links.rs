@@ -1,11 +1,10 @@
-//! Links between pages, and the index of the manual.
+//! Links between pages, and the indexes of the books.
 
 use std::collections::BTreeMap;
 use std::path::{Component, Path, PathBuf};
 
+use super::books::{CONTRIBUTORS, USERS};
 use super::page::Page;
-
-const INDEX: &str = "docs/SUMMARY.md";
 
 /// Links to files or headings that do not exist. `exists` is asked about files that are not pages.
 pub fn broken(pages: &BTreeMap<PathBuf, Page>, exists: &dyn Fn(&Path) -> bool) -> Vec<String> {
@@ -26,13 +25,19 @@ pub fn broken(pages: &BTreeMap<PathBuf, Page>, exists: &dyn Fn(&Path) -> bool) -
     findings
 }
 
-/// Pages under docs/ that the index does not list. mdBook would leave them out.
+/// Pages under docs/ that neither index lists. mdBook would leave them out.
 pub fn not_in_index(pages: &BTreeMap<PathBuf, Page>) -> Vec<String> {
-    let index = Path::new(INDEX);
-    let links = pages.get(index).into_iter().flat_map(|page| &page.links);
-    let listed: Vec<PathBuf> = links.map(|(_, link)| resolve(index, link)).collect();
-    let missing = pages.keys().filter(|path| path.starts_with("docs") && *path != index && !listed.contains(path));
-    missing.map(|path| format!("{}: not listed in {INDEX}", path.display())).collect()
+    let indexes = [USERS.index, CONTRIBUTORS.index];
+    let known = [listed(pages, USERS.index), listed(pages, CONTRIBUTORS.index), indexes.map(PathBuf::from).to_vec()];
+    let known = known.concat();
+    let missing = pages.keys().filter(|path| path.starts_with("docs") && !known.contains(path));
+    missing.map(|path| format!("{}: not listed in {}", path.display(), indexes.join(" or "))).collect()
+}
+
+/// The pages to which an index links.
+pub fn listed(pages: &BTreeMap<PathBuf, Page>, index: &str) -> Vec<PathBuf> {
+    let links = pages.get(Path::new(index)).into_iter().flat_map(|page| &page.links);
+    links.map(|(_, link)| resolve(Path::new(index), link)).collect()
 }
 
 /// The path from the root of the file that a link on page `from` names.
@@ -68,6 +73,6 @@ mod tests {
         let pages = pages.into_iter().map(|(path, text)| (path.into(), Page::parse(text))).collect();
         let expected = ["docs/one/a.md:3: broken link ../b.md#top", "docs/one/a.md:4: broken link c.md"];
         assert_eq!(broken(&pages, &|_| false), expected);
-        assert_eq!(not_in_index(&pages), ["docs/b.md: not listed in docs/SUMMARY.md"]);
+        assert_eq!(not_in_index(&pages), ["docs/b.md: not listed in docs/SUMMARY.md or docs/contributors.md"]);
     }
 }

@@ -12,12 +12,15 @@ pub struct Page {
     pub links: Vec<(usize, String)>,
     /// Its text outside code spans and code blocks, with line numbers.
     pub prose: Vec<(usize, String)>,
+    /// Its length, as `wc -w` counts it.
+    pub words: usize,
 }
 
 impl Page {
     pub fn parse(text: &str) -> Page {
         let line_ends: Vec<usize> = text.match_indices('\n').map(|(at, _)| at).collect();
-        let (mut page, mut heading, mut is_code) = (Page::default(), String::new(), false);
+        let mut page = Page { words: text.split_whitespace().count(), ..Page::default() };
+        let (mut heading, mut is_code) = (String::new(), false);
         for (event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
             let line = line_ends.partition_point(|end| *end < range.start) + 1;
             match event {

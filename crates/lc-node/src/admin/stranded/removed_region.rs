@@ -119,7 +119,7 @@ impl Elsewhere {
     }
 }
 
-/// An operation in the format of docs/operate/stranded.md; `None`: it changes nothing here.
+/// An operation in the format of docs/reference/recovery.md; `None`: it changes nothing here.
 pub(crate) fn line(op: &Op) -> Option<Operation> {
     let of_key = |key: &Bytes, operation: &str| Operation {
         key: Some(text_or_base64(key)),

@@ -53,6 +53,10 @@ pub const SUITES: &[Suite] = &[
     suite("disk", "fill the small disk of a real server, in its own mount namespace"),
     suite("documents", "test collaborative documents with Yjs clients and Chromium, and merge functions")
         .prepare(|_, command| set(command, "EDITOR_DIR", node::editor())),
+    suite("drivers", "run the example on each driver's page of the manual").prepare(|_, command| {
+        debian::drivers()?;
+        set(command, "LIGHTCONE_NODE_MODULES", node::modules())
+    }),
     suite("flights", "replicate flight data across three regions, with a partition and a crash"),
     suite("homes", "test home tables through partitions, moves under load, failovers and region failure"),
     suite(
@@ -69,7 +73,8 @@ pub const SUITES: &[Suite] = &[
         set(command, "LIGHTCONE_POSTGRESQL", setup::postgresql())?;
         previous::tell_latest(arguments, command)
     }),
-    suite("machines", "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines"),
+    suite("machines", "follow docs/start/first-cluster.md verbatim, with a separate shell for each of three machines")
+        .prepare(|_, _| debian::psql()),
     suite("memory", "test a real server's memory limits with clients that never read, stall or request too much"),
     suite("neighbours", "a region's second node joins, replaces the first as a voter, and survives its failure"),
     suite("orders", "a shop takes orders in three regions while its home region fails, fails over and returns"),
@@ -81,6 +86,7 @@ pub const SUITES: &[Suite] = &[
         "follow the manual from the tarball to a cluster that archives to S3, destroy it, and restore it",
     )
     .prepare(|_, command| {
+        debian::psql()?;
         set(command, "LIGHTCONE_TARBALL", package::tarball_for_tests())?;
         set(command, "WEED", conda::seaweedfs())
     }),

@@ -41,7 +41,7 @@ pub const STEPS: &[Step] = &[
     Step::single("house", "lint function length, names, crate docs, retired words and method counts", |_| {
         ruled(house::check())
     }),
-    Step::single("manual", "build the manual; check its links, search results and retired words", |_| {
+    Step::single("manual", "build the manual; check its links, length, search results and retired words", |_| {
         ruled(manual::check()?)
     }),
     Step::single("python", "ruff's default rules on tests/ and examples/", |_| python())
@@ -154,6 +154,7 @@ pub const STEPS: &[Step] = &[
     Step::suite("machines", "follow the first-cluster guide on three machines, then rotate the CA without downtime")
         .long(Only)
         .reads(&[SERVER, MANUAL]),
+    Step::suite("drivers", "the manual's example for each driver runs as written").long(Only).reads(&[SERVER, MANUAL]),
     Step::suite("presets", "every preset keeps its guarantees through a partition and a crash").long(Only),
     Step::suite("orders", "a shop takes orders in three regions while its home region fails and returns").long(Only),
     Step::suite("flights", "replicate a sample of flight data across three regions, with a partition and a crash")

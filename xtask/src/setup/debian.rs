@@ -124,6 +124,13 @@ pub fn sql_frameworks() -> Result<(), Failure> {
     install(&["ruby-activerecord", "ruby-pg", "libpostgresql-jdbc-java"])
 }
 
+/// What the manual's examples for drivers need.
+pub fn drivers() -> Result<(), Failure> {
+    sql_frameworks()?;
+    psql()?;
+    install(&["pgbouncer", "golang-go", "golang-github-jackc-pgx-v4-dev"])
+}
+
 /// `valgrind` and `callgrind_control`.
 pub fn valgrind() -> Result<(), Failure> {
     provide(&[("callgrind_control", "valgrind")])

@@ -70,7 +70,10 @@ def test_a_database_still_follows_the_cluster_after_a_removal(nodes):
     server.create("later")
     first.cli("region", "remove-node", "3")
     first.cli("shard", "enable")
-    wait_until(lambda: first.run("shard", "split", "--dry-run").returncode == 0, "a split is possible")
+    first.cli("shard", "split")
+    shop = replace(server, name="shop")
+    wait_until(lambda: not refusal(shop), "a client connects")
+    assert value(shop.connect(), "UPDATE t SET n = 5 RETURNING n") == 5
 
 
 def test_a_raised_failover_of_a_restricted_table_prevents_no_split(nodes):

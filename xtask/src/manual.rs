@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::failure::{Failure, While};
 use crate::house::retired;
-use crate::setup::debian;
+use crate::setup::node;
 use crate::{process, workspace};
 use page::Page;
 
@@ -36,7 +36,7 @@ pub fn check() -> Result<Result<usize, Vec<String>>, Failure> {
             .filter_map(|(line, text)| Some((line, retired::first_in(&path.to_string_lossy(), text)?)));
         findings.extend(found.map(|(line, finding)| format!("{}:{line}: {finding}", path.display())));
     }
-    debian::node()?;
+    node::require()?;
     let [manual, _] = books::build(&pages)?;
     process::run(process::command("node").arg(workspace::root().join("tests/manual/search.mjs")).arg(manual))?;
     Ok(if findings.is_empty() { Ok(pages.len()) } else { Err(findings) })

@@ -10,7 +10,7 @@ use crate::{Dot, ReplicaId, limits};
 /// Entries sorted by replica; a missing replica has sequence 0. Five replicas fit without an allocation.
 #[derive(Clone, PartialEq, Eq, Hash, Debug, Default)]
 pub struct VersionVector {
-    entries: SmallVec<[(ReplicaId, u64); 5]>,
+    entries: SmallVec<(ReplicaId, u64), 5>,
 }
 
 impl VersionVector {
@@ -83,7 +83,7 @@ impl VersionVector {
     /// Reads the output of [`VersionVector::encode`]; replicas must be in order and sequences above 0.
     pub fn decode(reader: &mut Reader) -> Result<VersionVector, Malformed> {
         let count = reader.bounded(limits::REPLICAS_MAX as u64, "vector length")?;
-        let mut entries: SmallVec<[(ReplicaId, u64); 5]> = SmallVec::new();
+        let mut entries: SmallVec<(ReplicaId, u64), 5> = SmallVec::new();
         for _ in 0..count {
             let replica = ReplicaId(reader.bounded(u64::from(u16::MAX), "replica")? as u16);
             let seq = reader.varint("sequence")?;

@@ -37,8 +37,8 @@ pub struct Known(HashMap<[u8; FINGERPRINT_BYTES], usize>);
 impl Known {
     /// Reads concatenated fingerprints; an incomplete last one is ignored.
     pub fn new(fingerprints: &[u8]) -> Known {
-        let each = fingerprints.chunks_exact(FINGERPRINT_BYTES).enumerate();
-        Known(each.map(|(at, print)| (print.try_into().expect("a chunk has its length"), at)).collect())
+        let each = fingerprints.as_chunks::<FINGERPRINT_BYTES>().0.iter().enumerate();
+        Known(each.map(|(at, print)| (*print, at)).collect())
     }
 }
 

@@ -41,7 +41,7 @@ impl Point {
     pub(crate) fn geohash(self) -> Vec<u8> {
         let bits = interleave(index(self.longitude, LONGITUDE_MAX), index(self.latitude, 90.0));
         let digits = (0..10).map(|at| b"0123456789bcdefghjkmnpqrstuvwxyz"[(bits >> (47 - 5 * at) & 31) as usize]);
-        digits.chain([b'0']).collect()
+        digits.chain(*b"0").collect()
     }
 
     /// The haversine distance, in metres.

@@ -50,7 +50,7 @@ pub struct Principal {
     shortcuts: OnceLock<Shortcuts>,
 }
 
-type Shortcuts = hashbrown::HashMap<usize, SmallVec<[(u32, u32); 2]>, foldhash::fast::FixedState>;
+type Shortcuts = hashbrown::HashMap<usize, SmallVec<(u32, u32), 2>, foldhash::fast::FixedState>;
 
 struct Grant {
     selector: Selector,

@@ -64,7 +64,7 @@ fn listed_prefix<'a>(command: &Command, args: Args<'a>) -> Option<&'a [u8]> {
     let pattern = match command.name {
         "keys" => args[0],
         // The last MATCH counts.
-        "scan" => args[1..].chunks_exact(2).rfind(|option| is(option[0], "match"))?[1],
+        "scan" => args[1..].as_chunks::<2>().0.iter().rfind(|option| is(option[0], "match"))?[1],
         _ => return None,
     };
     Some(literal_prefix(pattern)).filter(|prefix| prefix.contains(&b':'))

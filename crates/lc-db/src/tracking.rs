@@ -77,7 +77,7 @@ struct Keys {
     parts: [HashMap<Bytes, Readers, RandomState>; 32],
 }
 
-type Readers = SmallVec<[Reader; 2]>;
+type Readers = SmallVec<Reader, 2>;
 
 impl Keys {
     fn part_of(&mut self, key: &[u8]) -> &mut HashMap<Bytes, Readers, RandomState> {
@@ -257,7 +257,7 @@ impl State {
     fn add(&mut self, key: &[u8], reader: Reader) {
         let part = self.keys.part_of(key);
         let Some(readers) = part.get_mut(key) else {
-            part.insert(Bytes::copy_from_slice(key), SmallVec::from_slice(&[reader]));
+            part.insert(Bytes::copy_from_slice(key), SmallVec::from([reader]));
             self.bytes += bytes_of(key, 1);
             return;
         };

@@ -92,7 +92,7 @@ fn typeset(character: char) -> Option<Oddity> {
 }
 
 fn utf_16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String, String> {
-    let units: Vec<u16> = bytes.chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
+    let units: Vec<u16> = bytes.as_chunks::<2>().0.iter().map(|pair| unit(*pair)).collect();
     let whole = bytes.len().is_multiple_of(2);
     let text = String::from_utf16(&units).ok().filter(|_| whole);
     text.ok_or_else(|| format!("it starts with a UTF-16 byte order mark but is not valid UTF-16: {SAVE_AS_UTF8}"))

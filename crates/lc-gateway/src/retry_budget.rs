@@ -12,13 +12,13 @@ pub(crate) struct RetryBudget {
 
 impl RetryBudget {
     pub(crate) fn on_request(&self) {
-        let _ = self.spent.fetch_update(Relaxed, Relaxed, |spent| spent.checked_sub(1));
+        let _ = self.spent.try_update(Relaxed, Relaxed, |spent| spent.checked_sub(1));
     }
 
     /// Whether one request may be repeated.
     pub(crate) fn take(&self) -> bool {
         let spend = |spent: u32| Some(spent + REQUESTS_PER_REPEAT).filter(|it| *it <= BURST * REQUESTS_PER_REPEAT);
-        self.spent.fetch_update(Relaxed, Relaxed, spend).is_ok()
+        self.spent.try_update(Relaxed, Relaxed, spend).is_ok()
     }
 }
 

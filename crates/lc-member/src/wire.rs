@@ -576,7 +576,7 @@ fn vector(pairs: &[u64]) -> Result<VersionVector, FrameError> {
     if pairs.len() % 2 == 1 || pairs.len() > 2 * limits::REPLICAS_MAX {
         return Err(Malformed::OutOfBounds("vector").into());
     }
-    pairs.chunks_exact(2).map(|pair| Ok((replica(pair[0])?, pair[1]))).collect()
+    pairs.as_chunks::<2>().0.iter().map(|pair| Ok((replica(pair[0])?, pair[1]))).collect()
 }
 
 /// Triples of replica, sequence number and another number, out of a flat list; `what` names the list in errors.
@@ -584,7 +584,7 @@ fn triples(flat: &[u64], what: &'static str) -> Result<Vec<(ReplicaId, u64, u64)
     if !flat.len().is_multiple_of(3) || flat.len() > 3 * limits::REPLICAS_MAX {
         return Err(Malformed::OutOfBounds(what).into());
     }
-    flat.chunks_exact(3).map(|three| Ok((replica(three[0])?, three[1], three[2]))).collect()
+    flat.as_chunks::<3>().0.iter().map(|three| Ok((replica(three[0])?, three[1], three[2]))).collect()
 }
 
 fn replica(id: impl TryInto<u16>) -> Result<ReplicaId, FrameError> {

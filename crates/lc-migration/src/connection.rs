@@ -324,7 +324,7 @@ impl Connection {
             return Err(self.server.failure(&format_args!("FUNCTION LIST: {error}")));
         }
         let field = |library: &Reply, name: &str| {
-            let mut pairs = library.items().chunks_exact(2);
+            let mut pairs = library.items().as_chunks::<2>().0.iter();
             pairs.find(|pair| pair[0].text() == name.as_bytes()).map(|pair| pair[1].text().to_vec())
         };
         Ok(reply.items().iter().filter_map(|it| field(it, "library_name").zip(field(it, "library_code"))).collect())

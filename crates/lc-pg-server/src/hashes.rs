@@ -59,7 +59,7 @@ pub(crate) fn read(
     let pattern: Vec<u8> = prefix.bytes().flat_map(escape).chain(*b"*").collect();
     let text = |bytes: &Bytes| utf8(bytes).map(str::to_owned);
     for key in scanner.scan(&[b"SCAN"], &[b"MATCH", &pattern, b"TYPE", b"hash"])? {
-        for pair in scanner.scan(&[b"HSCAN", &key], &[])?.chunks_exact(2) {
+        for pair in scanner.scan(&[b"HSCAN", &key], &[])?.as_chunks::<2>().0 {
             hashes.entry(text(&key)?).or_default().insert(text(&pair[0])?, text(&pair[1])?);
         }
     }

@@ -19,7 +19,7 @@ impl BytesBudget {
     pub(crate) fn take(&self, bytes: usize) -> Option<Share> {
         let cost = bytes + COST_BYTES;
         let fits = |used: usize| Some(used + cost).filter(|wanted| *wanted <= self.bytes_max);
-        self.used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, fits).ok()?;
+        self.used.try_update(Ordering::Relaxed, Ordering::Relaxed, fits).ok()?;
         Some(Share { used: Arc::clone(&self.used), cost })
     }
 }

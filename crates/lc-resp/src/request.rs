@@ -74,7 +74,7 @@ pub(crate) fn likely_keys<'a>(mut bytes: &'a [u8], limits: &'a Limits) -> impl I
 #[derive(Default)]
 pub struct Parser {
     stage: Stage,
-    words: SmallVec<[Span; WORDS_INLINE]>,
+    words: SmallVec<Span, WORDS_INLINE>,
     /// Words of a line, with quotes resolved.
     line: Vec<u8>,
     in_line: bool,
@@ -128,7 +128,7 @@ impl Parser {
     }
 
     /// The words of the request that [`Parser::parse`] found in `bytes`; empty for an empty request, which has no reply.
-    pub fn words<'a>(&'a self, bytes: &'a [u8]) -> SmallVec<[&'a [u8]; WORDS_INLINE]> {
+    pub fn words<'a>(&'a self, bytes: &'a [u8]) -> SmallVec<&'a [u8], WORDS_INLINE> {
         let source = if self.in_line { &self.line } else { bytes };
         self.words.iter().map(|word| &source[word.start as usize..word.end as usize]).collect()
     }

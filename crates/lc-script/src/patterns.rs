@@ -163,7 +163,7 @@ fn parse_set(pattern: &[u8]) -> Parsed<'_, Set> {
             [] => break,
             [b'%', letter, rest @ ..] => (Set::escaped(*letter), rest),
             // Only after a range that ends in `%`. It escapes the closing bracket.
-            [b'%'] => (Set::of([b']']), &[][..]),
+            [b'%'] => (Set::of(*b"]"), &[][..]),
             [first, b'-', last, rest @ ..] => (Set::of(*first..=*last), rest),
             [byte, rest @ ..] => (Set::of([*byte]), rest),
         };

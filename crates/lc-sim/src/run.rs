@@ -88,7 +88,7 @@ impl<R: Send + 'static> Threads<R> {
             let (next, send, run) = (next.clone(), send.clone(), run.clone());
             spawn_thread("worlds", move || {
                 loop {
-                    let seed = next.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |seed| seed.checked_add(1));
+                    let seed = next.try_update(Ordering::Relaxed, Ordering::Relaxed, |seed| seed.checked_add(1));
                     let Some(seed) = seed.ok().filter(|seed| *seed < end) else { return };
                     // Otherwise only this thread would end, and the seeds that did run would pass for all of them.
                     let report = catch_unwind(AssertUnwindSafe(|| run(seed))).unwrap_or_else(|_| {

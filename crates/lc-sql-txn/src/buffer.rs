@@ -14,7 +14,7 @@ use crate::spill::{Entry, Runs};
 use crate::{Change, Direction, KeyRange, Partition, Partitions, Spill, StorageId, Waiter};
 
 /// Row ids and most index keys need no allocation.
-pub(crate) type Key = SmallVec<[u8; 24]>;
+pub(crate) type Key = SmallVec<u8, 24>;
 
 #[derive(Default)]
 pub(crate) struct Buffer {
@@ -115,7 +115,7 @@ impl Buffer {
         let start = map.bytes.len();
         map.bytes.extend_from_slice(key);
         map.bytes.extend_from_slice(value.unwrap_or_default());
-        let previous = map.latest.insert(Key::from_slice(key), map.log.len());
+        let previous = map.latest.insert(Key::from(key), map.log.len());
         let offsets = [start, start + key.len(), map.bytes.len()];
         // Previous values are packed, with only a length each.
         let overhead_bytes = if storage.base() == StorageId::PREVIOUS { 4 } else { CHANGE_OVERHEAD_BYTES };
@@ -134,7 +134,7 @@ impl Buffer {
             while let Some(logged) = map.log.pop_if(|logged| logged.position >= position) {
                 let key = &map.bytes[logged.offsets[0]..logged.offsets[1]];
                 match logged.previous {
-                    Some(previous) => map.latest.insert(Key::from_slice(key), previous),
+                    Some(previous) => map.latest.insert(Key::from(key), previous),
                     None => map.latest.remove(key),
                 };
                 map.bytes.truncate(logged.offsets[0]);
@@ -250,8 +250,7 @@ impl MapBuffer {
     /// The writes that are in memory, by key and position.
     fn entries(&self) -> impl Iterator<Item = Entry<'_>> {
         self.latest.iter().flat_map(|(key, &latest)| {
-            let writes: SmallVec<[usize; 2]> =
-                std::iter::successors(Some(latest), |&at| self.log[at].previous).collect();
+            let writes: SmallVec<usize, 2> = std::iter::successors(Some(latest), |&at| self.log[at].previous).collect();
             writes.into_iter().rev().map(|at| {
                 let Logged { position, offsets: [_, start, end], is_removal, .. } = self.log[at];
                 Entry { key, position, value: (!is_removal).then(|| &self.bytes[start..end]) }

@@ -36,7 +36,7 @@ pub enum LockName {
     /// A table or another object, by its oid.
     Object(u32),
     /// A key of a map, whether it exists or not.
-    Key(StorageId, SmallVec<[u8; 24]>),
+    Key(StorageId, SmallVec<u8, 24>),
     /// A lock whose meaning the application defines.
     Advisory {
         /// One 64-bit number, or two of 32 bits.
@@ -49,7 +49,7 @@ pub enum LockName {
 impl LockName {
     /// The lock of a key.
     pub fn key(storage: StorageId, key: &[u8]) -> LockName {
-        LockName::Key(storage, SmallVec::from_slice(key))
+        LockName::Key(storage, SmallVec::from(key))
     }
 
     /// A lock that the transactions hold which have an object locked at the time of its request, except to read it.
@@ -165,7 +165,7 @@ pub(crate) enum WaitState {
 
 #[derive(Default)]
 struct Lock {
-    holders: SmallVec<[Claim; 1]>,
+    holders: SmallVec<Claim, 1>,
     queue: VecDeque<Queued>,
 }
 

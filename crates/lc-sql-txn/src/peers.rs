@@ -238,7 +238,7 @@ macro_rules! converted {
 converted!(bool as u8: |flag| u8::from(*flag), |byte| byte != 0);
 converted!(StorageId as u64: |id| id.0, |id| StorageId(id));
 converted!(String as Bytes: |text| text.clone().into(), |bytes| String::from_utf8_lossy(&bytes).into_owned());
-converted!(crate::buffer::Key as Bytes: |key| Bytes::copy_from_slice(key), |bytes| Self::from_slice(&bytes));
+converted!(crate::buffer::Key as Bytes: |key| Bytes::copy_from_slice(key), |bytes| Self::from(&*bytes));
 converted!(Owner as (u32, u64): |it| (it.session, it.id), |(session, id)| Owner { session, id });
 converted!(Wait as (((u64, u64), Owner), (Vec<Owner>, Vec<Owner>)):
     |it| (((it.id.began_ms, it.id.number), it.waiter), (it.holders.clone(), it.ahead.clone())),

@@ -80,7 +80,7 @@ pub struct Version {
     /// The number of the last write to [`StorageId::SCHEMA`].
     pub schema: u64,
     /// For the main partition, and then for each other one in order.
-    pub pins: SmallVec<[Pinned; 2]>,
+    pub pins: SmallVec<Pinned, 2>,
 }
 
 /// The number of a partition's last write, and a handle that keeps that state. Numbers grow, and have a meaning only in

@@ -47,7 +47,7 @@ fn of_value(value: &Value) -> Result<u64> {
 fn of_decimal(text: &str) -> u64 {
     let (whole, fraction) = text.split_once('.').unwrap_or((text, ""));
     let padded = ["000", whole, fraction, "000"].concat();
-    let groups = padded.as_bytes()[(whole.len() + 3) % 4..].chunks_exact(4);
+    let groups = padded.as_bytes()[(whole.len() + 3) % 4..].as_chunks::<4>().0.iter();
     let digits = Vec::from_iter(groups.map(|group| group.iter().fold(0, |sum, it| sum * 10 + u16::from(it - b'0'))));
     let Some((first, last)) = digits.iter().position(|it| *it > 0).zip(digits.iter().rposition(|it| *it > 0)) else {
         return SEED - 1;
@@ -65,8 +65,8 @@ fn of_bytes(bytes: &[u8]) -> u64 {
     };
     add(&mut state, [(SEED >> 32) as u32, SEED as u32, 0]);
     mix(&mut state);
-    let blocks = bytes.chunks_exact(12);
-    let [a, b, c] = words(blocks.remainder());
+    let (blocks, rest) = bytes.as_chunks::<12>();
+    let [a, b, c] = words(rest);
     for block in blocks {
         add(&mut state, words(block));
         mix(&mut state);

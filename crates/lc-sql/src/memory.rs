@@ -68,7 +68,7 @@ impl Reservation {
         // A large consumer fails first, and leaves a sixteenth of the pool to the others.
         let allowed = if self.taken + bytes > limit / 64 { limit - limit / 16 } else { *limit };
         let add = |used: usize| used.checked_add(bytes).filter(|sum| *sum <= allowed);
-        if used.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
+        if used.try_update(Ordering::Relaxed, Ordering::Relaxed, add).is_err() {
             return Err(error!(OUT_OF_MEMORY, "out of memory")
                 .with_detail(format!("The statements on this node share {} MiB.", limit >> 20))
                 .with_hint("Sort, group or join fewer rows at once, or add an index."));

@@ -88,7 +88,7 @@ impl Figures {
     /// Reads a file's bytes; what is missing or damaged counts as unknown.
     pub fn read(bytes: &[u8]) -> Figures {
         let mut figures = Figures { rows: vec![Row { minute: 0, values: [f32::NAN; VALUES] }; MINUTES] };
-        for (place, bytes) in bytes.chunks_exact(ROW_BYTES).take(MINUTES).enumerate() {
+        for (place, bytes) in bytes.as_chunks::<ROW_BYTES>().0.iter().take(MINUTES).enumerate() {
             if let Some(row) = Row::decode(bytes).filter(|row| row.minute as usize % MINUTES == place) {
                 figures.rows[place] = row;
             }
@@ -156,8 +156,8 @@ impl Row {
     fn encode(&self) -> [u8; ROW_BYTES] {
         let mut bytes = [0; ROW_BYTES];
         bytes[..4].copy_from_slice(&self.minute.to_le_bytes());
-        for (place, value) in bytes[8..].chunks_exact_mut(4).zip(&self.values) {
-            place.copy_from_slice(&value.to_le_bytes());
+        for (place, value) in bytes[8..].as_chunks_mut::<4>().0.iter_mut().zip(&self.values) {
+            *place = value.to_le_bytes();
         }
         let check = check(&bytes);
         bytes[4..8].copy_from_slice(&check.to_le_bytes());

@@ -2,3 +2,5 @@
 //!
 //! Cargo chooses the features of dependencies from the selected packages. This one depends on the whole server and has no
 //! tests, so selecting it gives the features of the check's build, and compiles nothing else.
+
+use lightcone as _;

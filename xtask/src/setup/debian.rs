@@ -136,11 +136,6 @@ pub fn valgrind() -> Result<(), Failure> {
     provide(&[("callgrind_control", "valgrind")])
 }
 
-/// Node.js with npm.
-pub fn node() -> Result<(), Failure> {
-    provide(&[("node", "nodejs"), ("npm", "npm")])
-}
-
 /// The browser that tries the web console.
 pub fn chromium() -> Result<(), Failure> {
     provide(&[("chromium", "chromium")])

@@ -7,6 +7,17 @@ use crate::failure::{Failure, While};
 use crate::setup::debian;
 use crate::{kept, process, workspace};
 
+const VERSION_MIN: u32 = 26;
+
+/// Fails without a recent Node.js. That of Debian is too old.
+pub fn require() -> Result<(), Failure> {
+    let printed = process::output(process::command("node").arg("--version")).unwrap_or_default();
+    match printed.trim_start_matches('v').split('.').next().and_then(|major| major.parse::<u32>().ok()) {
+        Some(VERSION_MIN..) => Ok(()),
+        _ => Err(Failure::new(format!("the check needs Node.js {VERSION_MIN} or newer: see https://nodejs.org"))),
+    }
+}
+
 /// The folder that holds `node_modules` and the test programs.
 pub fn modules() -> Result<PathBuf, Failure> {
     let source = workspace::root().join("tests/clients/node");
@@ -60,7 +71,7 @@ pub fn playwright() -> Result<PathBuf, Failure> {
 fn installed(name: &str, source: &Path) -> Result<PathBuf, Failure> {
     static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
     let _installing = ONE_AT_A_TIME.lock();
-    debian::node()?;
+    require()?;
     let dir = workspace::target().join(name);
     let lock = std::fs::read_to_string(source.join("package-lock.json")).during("read package-lock.json")?;
     let installed = dir.join("installed.json");

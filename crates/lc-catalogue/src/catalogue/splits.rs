@@ -133,7 +133,7 @@ impl Catalogue {
             }
             _ => {}
         }
-        let after = Some(split).filter(|_| !matches!(change, SplitChange::CallOff { .. }));
+        let after = (!matches!(change, SplitChange::CallOff { .. })).then_some(split);
         let changed = after != self.splits.running;
         self.splits.running = after;
         Ok(Done { changed, outcome: Outcome::Noted })
@@ -243,7 +243,7 @@ impl Catalogue {
                 && self.sharding().is_some_and(|sharding| !sharding.others.contains_key(number))
         };
         let (is_reserved, all) = (self.level() >= Level::LIFECYCLE, 0..Shard::COUNT_MAX);
-        let preferred = Some(preferred).filter(|_| !is_reserved || shard.slots.count().is_power_of_two());
+        let preferred = (!is_reserved || shard.slots.count().is_power_of_two()).then_some(preferred);
         let mut numbers = preferred.into_iter().chain(all.clone().filter(|_| is_reserved)).chain(all.rev());
         numbers.find(is_free).ok_or_else(|| refused(format!("a cluster has at most {} shards", Shard::COUNT_MAX)))
     }

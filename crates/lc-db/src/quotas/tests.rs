@@ -290,7 +290,7 @@ proptest! {
                 8..14 => (0..units).for_each(|_| deliver(&mut all, other, at)),
                 14 => stock += u64::from(all[at].run("QUOTA.ADD stock 1").parse::<u64>().is_ok()),
                 _ => {
-                    connect(&all[at], at, Some(other).filter(|_| units < 3));
+                    connect(&all[at], at, (units < 3).then_some(other));
                     all[at].run(&format!("QUOTA.WRITEOFF stock REGION {}", REGIONS[other]));
                 }
             }

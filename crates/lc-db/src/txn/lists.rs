@@ -10,7 +10,7 @@ use crate::lists::{BEHIND_ALL, End, at_end, between};
 use crate::view::{check_kind, text_of};
 
 /// Most pops take one element.
-type Places = smallvec::SmallVec<[Bytes; 1]>;
+type Places = smallvec::SmallVec<Bytes, 1>;
 
 impl Txn<'_> {
     /// Pushes an element at one end of a list.

@@ -63,7 +63,7 @@ impl Node {
             let mode = Bytes::from(if replace || attempt > 0 { "replace" } else { "keep" });
             let mut adoption = script(ADOPT, to, std::iter::once(mode).chain(content.iter().cloned()));
             // The original is deleted next, so the copy must survive the loss of a region if the table has several.
-            let ack = Some(Ack::Majority).filter(|_| target.policy.ack == Ack::Local);
+            let ack = (target.policy.ack == Ack::Local).then_some(Ack::Majority);
             adoption.overrides = ConsistencyOverride { ack, read: None };
             let reply = match target.is_held_in(&self.config.region) {
                 true => self.execute_fetch(&adoption).await.0,

@@ -132,7 +132,7 @@ fn row_of(cursor: &str) -> Result<Vec<u8>, Refusal> {
     if digits.is_empty() || digits.len() % 2 == 1 {
         return Err(wrong());
     }
-    Ok(digits.chunks_exact(2).map(|pair| pair[0] << 4 | pair[1]).collect())
+    Ok(digits.as_chunks::<2>().0.iter().map(|pair| pair[0] << 4 | pair[1]).collect())
 }
 
 /// Rows scanned under one hold of the member's lock.

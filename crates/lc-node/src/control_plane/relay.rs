@@ -85,7 +85,7 @@ fn encode(path: &[u16], frame: &[u8]) -> Bytes {
 /// `None` unless the frame's path leads from the peer `from` to this node.
 fn step(me: u16, from: u16, frame: &Bytes) -> Option<Step> {
     let end = 2 + 2 * usize::from(*frame.get(1)?);
-    let path: Vec<u16> = frame.get(2..end)?.chunks_exact(2).map(|id| u16::from_le_bytes([id[0], id[1]])).collect();
+    let path: Vec<u16> = frame.get(2..end)?.as_chunks::<2>().0.iter().map(|id| u16::from_le_bytes(*id)).collect();
     let at = path.iter().position(|node| *node == me).filter(|at| *at > 0 && path[at - 1] == from)?;
     Some(match path.get(at + 1) {
         Some(next) => Step::Forward(*next),

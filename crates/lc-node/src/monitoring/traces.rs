@@ -81,7 +81,7 @@ impl Node {
         let own = self.config.node_id;
         let last_own = traced.iter().map(|write| write.dot).rfind(|dot| dot.replica.node().0 == own);
         let steps = traced.into_iter().map(|write| {
-            let asked = Some(asked.unwrap_or(taken)).filter(|_| write.dot.replica.node().0 == own);
+            let asked = (write.dot.replica.node().0 == own).then_some(asked.unwrap_or(taken));
             Step { write, asked, taken }
         });
         self.traces.waiting.lock().extend(steps);

@@ -113,7 +113,7 @@ impl Node {
     fn announce_feed_use(self: &Arc<Node>) {
         let now_ms = self.now().as_millis() as u64;
         let postponed = |at_ms| (at_ms <= now_ms).then_some(now_ms + ANNOUNCE_EVERY_MS);
-        if self.feeds.announce_at_ms.fetch_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
+        if self.feeds.announce_at_ms.try_update(Ordering::Relaxed, Ordering::Relaxed, postponed).is_ok() {
             self.note_feed_use();
             let node = self.clone();
             task::spawn(async move { node.report_feed_use().await });

@@ -73,9 +73,9 @@ impl Compare {
         let (ask, _) = self.asked.take()?;
         let mut found = Found::default();
         let parts = ask.prefixes.iter().flat_map(|prefix| (0..1u32 << ask.fan).map(move |at| (prefix << ask.fan) + at));
-        for (part, theirs) in parts.zip(sums.sums.chunks_exact(SUM_BYTES)) {
+        for (part, theirs) in parts.zip(sums.sums.as_chunks::<SUM_BYTES>().0) {
             let depth = ask.depth + ask.fan;
-            match self.tree.sum(depth, part) == theirs {
+            match self.tree.sum(depth, part) == *theirs {
                 true => append(&mut found.equal, MerkleTree::span(depth, part)),
                 false => self.differ.push(part),
             }

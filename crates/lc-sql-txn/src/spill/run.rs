@@ -187,7 +187,7 @@ struct Summary {
 
 impl Appender<'_> {
     pub fn push(&mut self, Entry { key, position, value }: Entry<'_>) -> Result<()> {
-        let first = || Summary { first_key: Key::from_slice(key), positions: position..position, len: 0 };
+        let first = || Summary { first_key: Key::from(key), positions: position..position, len: 0 };
         let Summary { positions, len, .. } = self.summary.get_or_insert_with(first);
         (*positions, *len) = (positions.start.min(position)..positions.end.max(position + 1), *len + 1);
         if let Some(filter) = &mut self.filter {
@@ -210,7 +210,7 @@ impl Appender<'_> {
             let file = &mut *self.file.lock();
             file.block_count += 1;
             file.blocks.append(&self.pending)?;
-            self.last_keys.push(Key::from_slice(&self.pending[self.last_key.clone()]));
+            self.last_keys.push(Key::from(&self.pending[self.last_key.clone()]));
             self.pending.clear();
         }
         Ok(())

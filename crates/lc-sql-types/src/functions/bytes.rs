@@ -113,8 +113,8 @@ fn encode(_: &Call, args: &[Value]) -> Result<Value> {
         "hex" => ok(bytea::to_hex(bytes)?),
         "escape" => ok(bytea::escape(bytes, 1..128)?),
         "base64" => {
-            let lines = bytes.chunks_exact(LINE_BYTES);
-            join(lines.clone().chain([lines.remainder()]).map(|line| Ok(STANDARD.encode(line))), "\n")
+            let (lines, rest) = bytes.as_chunks::<LINE_BYTES>();
+            join(lines.iter().map(|line| &line[..]).chain([rest]).map(|line| Ok(STANDARD.encode(line))), "\n")
         }
         other => bail!(INVALID_PARAMETER_VALUE, "unrecognized encoding: \"{other}\""),
     }

@@ -140,7 +140,7 @@ impl Machine<'_, '_> {
                 self.apply(expr, &mut values)
             }
             (_, args) => {
-                let mut values: SmallVec<[Value; 4]> = args.iter().map(|arg| self.eval(arg)).collect::<Result<_>>()?;
+                let mut values: SmallVec<Value, 4> = args.iter().map(|arg| self.eval(arg)).collect::<Result<_>>()?;
                 self.apply(expr, &mut values)
             }
         }

@@ -18,7 +18,7 @@ use crate::table::{
 };
 
 /// The values to look up in one key, in ascending order.
-type Choices = SmallVec<[Value; 1]>;
+type Choices = SmallVec<Value, 1>;
 
 fn choices(probe: &Probe, m: &mut Machine) -> Result<Choices> {
     let mut values = match probe {
@@ -74,7 +74,7 @@ pub(super) struct TableState {
 #[derive(Default)]
 struct Lookups {
     started_paths: usize,
-    choices: SmallVec<[Choices; 2]>,
+    choices: SmallVec<Choices, 2>,
     combinations: std::ops::Range<usize>,
     /// The partitions that may have rows, but are not in the snapshot.
     unread: Partitions,
@@ -142,7 +142,7 @@ impl Lookups {
             };
             let path = &scan.paths[self.started_paths - 1];
             let index = &scan.table.indexes[path.index];
-            let mut equal = SmallVec::<[Value; 4]>::new();
+            let mut equal = SmallVec::<Value, 4>::new();
             for (choices, key) in self.choices.iter().zip(&index.keys).rev() {
                 let rank = combination % choices.len();
                 combination /= choices.len();

@@ -68,7 +68,7 @@ impl Machine<'_, '_> {
         // A run for `is_member` leaves no array.
         let is_missing = subplan.usage == Usage::Array && self.vars.subplans[id].value.is_null();
         if self.enter(id, args, always || is_missing)? {
-            let mut items = SmallVec::<[Value; 1]>::new();
+            let mut items = SmallVec::<Value, 1>::new();
             while subplan.usage != Usage::Exists && self.pull(id)? {
                 if subplan.usage == Usage::Scalar && !items.is_empty() {
                     bail!(CARDINALITY_VIOLATION, "more than one row returned by a subquery used as an expression");

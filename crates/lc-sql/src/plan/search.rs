@@ -142,7 +142,7 @@ impl Search {
             }) else {
                 return None;
             };
-            let operand = if left == key { right } else { Some(left).filter(|_| right == key)? };
+            let operand = if left == key { right } else { (right == key).then_some(left)? };
             let operator = terms.serves(symbol, left == key, operand.ty, collation.letters())?;
             self.is_fixed(operand).then_some((condition, operator, operand))
         })

@@ -114,7 +114,7 @@ impl Sampler<'_, '_> {
             encoded.clear();
             encode_value(&value, &mut encoded);
             column.stored_bytes += encoded.len();
-            column.values.extend(Some(value).filter(|_| encoded.len() <= VALUE_BYTES_MAX));
+            column.values.extend((encoded.len() <= VALUE_BYTES_MAX).then_some(value));
         }
         self.taken += 1;
         Ok(())

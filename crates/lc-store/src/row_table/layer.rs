@@ -169,7 +169,7 @@ impl Layer {
     /// The rows from `from` up to but without `to`, ascending or `down`. `from` must be below `to`.
     pub(super) fn range(&self, from: &[u8], to: Option<&[u8]>, down: bool) -> Range<'_> {
         let rows = self.order.rows(&self.slots, from, to, down);
-        let far_end = if down { Some(from) } else { to }.map(SmallVec::from_slice);
+        let far_end = if down { Some(from) } else { to }.map(SmallVec::from);
         Range { slots: &self.slots, rows, far_end, down, near: [None; NEAR_ROWS], next: 0, fetched: 0, at_once: 1 }
     }
 }
@@ -184,7 +184,7 @@ fn cost(row: &Packed) -> usize {
 pub(super) struct Range<'a> {
     slots: &'a Slots,
     rows: order::Rows<'a>,
-    far_end: Option<SmallVec<[u8; 48]>>,
+    far_end: Option<SmallVec<u8, 48>>,
     down: bool,
     near: [Option<&'a Slot>; NEAR_ROWS],
     /// The next of the rows that were fetched last.

@@ -170,7 +170,7 @@ mod tests {
     use super::super::layer::{Hints, Layer};
 
     fn key(tag: u8, rest: &[u8]) -> Bytes {
-        let mut key = vec![[b'e', b'h', b'h', b'h', b'i', b'x'][usize::from(tag % 6)]];
+        let mut key = vec![b"ehhhix"[usize::from(tag % 6)]];
         key.extend(rest.iter().map(|byte| byte % 3 * 100));
         Bytes::from(key)
     }

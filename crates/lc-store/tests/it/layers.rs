@@ -48,7 +48,7 @@ impl Run {
     /// Keys of both ordered indexes, close enough to form long runs of removed rows. They share enough bytes to
     /// count as the rows of one key.
     fn key_at(number: u64) -> Bytes {
-        vec![[b'e', b'h', b'i'][(number / 100) as usize], 0, 0, 0, 0, (number % 100) as u8].into()
+        vec![b"ehi"[(number / 100) as usize], 0, 0, 0, 0, (number % 100) as u8].into()
     }
 
     fn range(&self, length_max: u64) -> std::ops::Range<u64> {

@@ -239,13 +239,15 @@ fn registered(code: &[u8]) -> Result<Vec<Function>, Error> {
         _ => String::new(),
     };
     // Checked only when a library is loaded, so that those stored by earlier releases still run.
-    if told.chunks_exact(4).any(|part| !text(&part[3]).is_empty()) {
+    if told.as_chunks::<4>().0.iter().any(|part| !text(&part[3]).is_empty()) {
         return Err(Error::caller(
             "Error registering functions: ERR unknown argument given to redis.register_function",
         ));
     }
     let mut functions: Vec<Function> = told
-        .chunks_exact(4)
+        .as_chunks::<4>()
+        .0
+        .iter()
         .map(|part| Function { name: text(&part[0]), flags: text(&part[1]), description: text(&part[2]) })
         .collect();
     functions.sort_by(|a, b| a.name.cmp(&b.name));

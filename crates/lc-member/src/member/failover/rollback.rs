@@ -147,7 +147,7 @@ impl Member {
                 None => waits = true,
             }
         }
-        self.upkeep.rollback.looked_at = Some(self.tables.version).filter(|_| !waits);
+        self.upkeep.rollback.looked_at = (!waits).then_some(self.tables.version);
     }
 
     /// Whether every discarded write that was applied here is out of the rows, or its keys are marked as missing.

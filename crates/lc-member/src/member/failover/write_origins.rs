@@ -25,7 +25,7 @@ impl Member {
     pub(crate) fn count_own_write(&mut self, ops: &[Op], is_expiry: bool) {
         if !self.failover.write_origins.is_empty() && !is_expiry && !lc_crdt::Entry::is_marked_as_slot_move(ops) {
             // Only a forwarded write stores its reply.
-            let origin = Some(self.settings.node).filter(|_| !ops.iter().any(|op| matches!(op, Op::Answered { .. })));
+            let origin = (!ops.iter().any(|op| matches!(op, Op::Answered { .. }))).then_some(self.settings.node);
             self.count_write(origin, ops.iter().filter_map(Op::key).map(AsRef::as_ref));
         }
     }

@@ -461,7 +461,7 @@ impl Member {
             return Ok(rows);
         };
         // A store is rebuilt from rows whose digest is exact.
-        self.records.allow_bulk_removal(Some(self.settings.bulk_removal_rows_min).filter(|_| !self.is_rebuilding()));
+        self.records.allow_bulk_removal((!self.is_rebuilding()).then_some(self.settings.bulk_removal_rows_min));
         let (ranges, slice_rows) = (&self.state_transfer.ranges, slice_rows.min(DELETED_ROWS_MAX));
         let advance = |rows: &mut dyn Rows| ranges.advance_deletion(rows, (entry, op), progress, slice_rows);
         let is_done = change_readable(&mut self.records, ranges, op, advance);

@@ -24,6 +24,7 @@ use crate::unsynced::key_hash;
 use crate::{Error, FrameError, Identity, Label, Outgoing, wire};
 use blocking::waiters::Waiters;
 use forwarding::recent_writes::RecentWrites;
+use split::{is_at_cut, is_beyond_cut};
 use storage::records::Records;
 
 mod ack_waiters;
@@ -169,6 +170,24 @@ pub fn retire(member: &mut Member, why: String) {
     member.health.is_removed = true;
 }
 
+impl Settings {
+    /// The name of a node's region, or a phrase that says that it is unknown.
+    pub(crate) fn region_of<'a>(&'a self, tables: &'a Tables, node: NodeId) -> &'a str {
+        if node == self.node {
+            return &self.region;
+        }
+        if let Some(remote) = tables.remotes().get(&node) {
+            return &remote.region;
+        }
+        self.peers.iter().find(|peer| peer.node == node).map_or("an unknown region", |peer| &peer.region)
+    }
+
+    /// How many regions these nodes are in.
+    pub(crate) fn region_count_of(&self, tables: &Tables, nodes: &[NodeId]) -> usize {
+        nodes.iter().map(|&node| self.region_of(tables, node)).collect::<std::collections::BTreeSet<_>>().len()
+    }
+}
+
 impl Member {
     /// Opens a data directory: takes its rows as they stand, and applies what the journal has beyond them.
     pub fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store>) -> Result<Member, Error> {
@@ -207,8 +226,8 @@ impl Member {
     /// Goes by these tables from the next command on.
     pub fn set_tables(&mut self, tables: Arc<Tables>) {
         self.records.set_tables(&self.settings.region, tables.clone());
-        self.reevaluate_holds(&tables);
-        self.fence(&tables);
+        self.exchange.ack_waiters.reevaluate_holds(&self.settings, &self.tables, &tables);
+        self.write_path.fence(&self.replicator, &tables);
         self.exchange.forwarding.set_tables(&self.tables, &tables);
         let before = std::mem::replace(&mut self.tables, tables);
         self.passes.retention.look_again();
@@ -224,7 +243,7 @@ impl Member {
             split::rerun_waiting_commands(self);
         }
         self.update_guards(&before);
-        self.fail_discarded();
+        self.exchange.ack_waiters.fail_discarded(&self.tables, self.me, &mut self.exchange.requests);
         self.skip_discarded_seqs();
         self.roll_back_discarded();
         versions::advance(self);
@@ -256,7 +275,7 @@ impl Member {
         self.settings.peers.iter().for_each(|peer| regions.entry(&peer.region).or_default().push(peer.node));
         let neighbours = regions.remove(self.settings.region.as_str()).unwrap_or_default();
         if self.tables.level() >= Level::ZONES {
-            let remote = self.remote_nodes().map(|node| vec![node]);
+            let remote = self.settings.remote_nodes(&self.tables).map(|node| vec![node]);
             let others = regions.into_values().chain(remote).collect();
             self.replicator.set_regions(neighbours, others);
         } else {
@@ -267,13 +286,7 @@ impl Member {
 
     /// The name of a node's region, or a phrase that says that it is unknown.
     pub(crate) fn region_of(&self, node: NodeId) -> &str {
-        if node == self.settings.node {
-            return &self.settings.region;
-        }
-        if let Some(remote) = self.tables.remotes().get(&node) {
-            return &remote.region;
-        }
-        self.settings.peers.iter().find(|peer| peer.node == node).map_or("an unknown region", |peer| &peer.region)
+        self.settings.region_of(&self.tables, node)
     }
 
     /// Whether a node is or was one of the cluster; entries of this node's own earlier incarnations come from peers.
@@ -284,11 +297,6 @@ impl Member {
             || self.tables.remotes().contains_key(&node)
             // Nodes of the cluster from whose backup this one was restored.
             || self.replicator.applied().iter().any(|(replica, _)| replica.node() == node)
-    }
-
-    /// How many regions these nodes are in.
-    pub(crate) fn region_count_of(&self, nodes: &[NodeId]) -> usize {
-        nodes.iter().map(|&node| self.region_of(node)).collect::<std::collections::BTreeSet<_>>().len()
     }
 
     /// Takes no more writes, for this reason.
@@ -316,11 +324,6 @@ impl Member {
     /// regions get records from here, so that clients hardly notice.
     pub fn set_commands(&mut self, commands: u64) {
         self.state_transfer.ranges.set_commands(commands);
-    }
-
-    /// How many other nodes there are.
-    pub fn peer_count(&self) -> usize {
-        self.settings.peers.len()
     }
 
     /// Whether everything in `vector` is applied here.
@@ -421,7 +424,7 @@ impl Member {
             wire::Frame::Cache(report) => self.on_cache_report((now, wall_ms), peer, report),
             wire::Frame::Commit(report) => self.on_commit_report(now, peer, report, out),
             // The sender may have completed a split, and have removed or written records since.
-            wire::Frame::Ranges(_) if self.is_at_cut() => {}
+            wire::Frame::Ranges(_) if is_at_cut(&self.tables, &self.replicator) => {}
             wire::Frame::Ranges(message) => {
                 let latest_ms = self.clocks.latest(wall_ms);
                 self.on_ranges(now, latest_ms, peer, (message, bytes), out);
@@ -471,9 +474,9 @@ impl Member {
                 break;
             }
             if self.state_transfer.takes_no_entries()
-                || self.is_fenced(origin)
+                || self.failover.is_fenced(&self.tables, origin)
                 || self.blocks_remote_entry(from, entry)
-                || self.is_beyond_cut(entry.dot)
+                || is_beyond_cut(&self.tables, entry.dot)
                 || self.health.writable().is_err()
             {
                 self.counters.entries_put_off += 1;
@@ -487,7 +490,7 @@ impl Member {
                 self.health.clock_ahead(entry.dot.replica, ahead.ahead_ms);
                 break;
             }
-            if !self.is_understood(entry) {
+            if !self.settings.is_understood(&self.tables, entry) {
                 match self.all_there_is(from, entry, bytes.len()) {
                     Some(all) => received.replace(placement::encoded(all)),
                     None if self.state_transfer.departed.may_have_lost_parts(&self.settings) => waits = true,
@@ -536,7 +539,7 @@ impl Member {
         let right_ms = self.judge_clock(now, wall_ms);
         self.records.invalidate_expired(right_ms);
         self.expire_holds(now);
-        self.tick_wait_queues(now);
+        self.exchange.tick_wait_queues(&mut self.records, now);
         self.tick_forwarding(now, wall_ms, out);
         self.resume_parked((now, wall_ms), out);
         self.advance_all(now, out);
@@ -566,14 +569,15 @@ impl Member {
             self.records.enable_bulk_removal(self.settings.bulk_removal_rows_min, self.replicator.applied());
         }
         // Both read all rows, and during disk repair some are missing.
-        if !self.is_rebuilding() && self.records.missing.is_empty() && self.records.locked.is_empty() {
+        if !self.upkeep.disk_repair.is_rebuilding() && self.records.missing.is_empty() && self.records.locked.is_empty()
+        {
             self.walk_placements();
             self.records.search_increments();
             let Member { passes, settings, records, health, counters, .. } = self;
             if !self.broken
                 && let Some(outcome) = passes.scrub.step(now, settings, records, health, counters)
             {
-                self.end_repair(outcome);
+                self.state_transfer.end_repair(outcome);
             }
         }
     }
@@ -582,13 +586,21 @@ impl Member {
     pub fn has_work(&self) -> bool {
         let waits = self.pending_requests() > 0 || !self.exchange.ack_waiters.by_need.is_empty();
         let waits = waits || self.commits.has_waiting_replies() || self.upkeep.remote.has_losses();
-        let waits = waits || self.replicator.has_ready() || self.has_slice_ticks() || self.has_long_requests();
+        let waits = waits
+            || self.replicator.has_ready()
+            || self.has_slice_ticks()
+            || self.exchange.forwarding.has_long_requests();
         let gives_out = !self.exchange.waiters.fresh.is_empty();
         let goes_through_rows = self.records.shares.walk_from().is_some() || self.records.is_searching_increments();
         let waits = waits || self.is_primary_changing() || self.exchange.forwarding.has_work();
         // The source of a transfer scans and answers in its ticks.
         let transfers = self.is_transferring() || !self.state_transfer.ranges.is_idle();
-        waits || gives_out || goes_through_rows || transfers || self.is_rebuilding() || self.passes.has_work()
+        waits
+            || gives_out
+            || goes_through_rows
+            || transfers
+            || self.upkeep.disk_repair.is_rebuilding()
+            || self.passes.has_work()
     }
 
     /// Runs one step of replication, and carries out its outputs.
@@ -614,7 +626,7 @@ impl Member {
         if self.broken {
             return;
         }
-        self.begin_arrivals();
+        self.slices.begin_arrivals(&self.records);
         let mut last: Option<(Message, Bytes)> = None;
         let (count, mut outputs) = (outputs.len(), outputs.into_iter());
         while let Some(output) = outputs.next() {
@@ -624,14 +636,14 @@ impl Member {
             match output {
                 Output::Send { .. } if self.is_unconfirmed_clone() => {}
                 Output::Send { to, mut message } => {
-                    self.limit_acknowledgement(to, &mut message);
+                    self.failover.limit_acknowledgement(&self.tables, to, &mut message);
                     let label =
                         if matches!(message, Message::Entries { .. }) { Label::Entries } else { Label::Metadata };
                     out.push(Outgoing { to, frame: encoded_once(message, &mut last), label });
                 }
                 Output::Apply(arrival) => self.apply_arrival(now, arrival.payload),
                 Output::Alarm(alarm) => self.on_alarm(alarm),
-                Output::Agreed { peer } => self.on_agreed(peer),
+                Output::Agreed { peer } => self.state_transfer.on_agreed(&mut self.health, peer),
                 Output::Clock { peer, wall_ms, way_max } => self.clocks.heard(now, peer, wall_ms, way_max),
             }
         }
@@ -657,13 +669,13 @@ impl Member {
         let applied = self.apply_at_once(now, entry).map_err(|error| error.to_string());
         self.records.histories.set_writer(None);
         if self.tables.has_primaries() {
-            self.overtake_long_writes(samples);
+            self.slices.overtake_long_writes(&self.settings, &self.tables, samples);
             let keys = first_of_each_key(samples).filter_map(lc_crdt::Op::key);
             keys.for_each(|key| self.exchange.recently.changed(key_hash(key), entry.dot));
-            let now = self.last_time();
+            let now = self.failover.last_time();
             self.exchange.answered.applied(now, entry);
         }
-        self.note_uncommitted(entry, samples);
+        self.commits.note_uncommitted(&self.tables, self.me, entry, samples);
         if let Some(applied) = applied.as_ref().ok().filter(|applied| applied.is_complete) {
             self.note_notices(entry, &applied.expired);
             self.state_transfer.ranges.applied(entry, bytes.len());
@@ -678,7 +690,7 @@ impl Member {
             Ok(applied) => {
                 self.write_path.unsynced.appended(self.write_path.journal.appended(), entry.dot);
                 self.counters.entries_applied += 1;
-                self.note_traced(entry.dot, entry.hlc, bytes.len());
+                self.write_path.note_traced(entry.dot, entry.hlc, bytes.len());
                 if !applied.is_complete {
                     // The entry may lock keys before its rows show that.
                     self.records.may_have_locks = true;
@@ -690,6 +702,11 @@ impl Member {
                 self.health.fail(format!("apply {}: {error}", entry.dot));
             }
         }
+    }
+
+    /// How many other nodes there are.
+    pub fn peer_count(&self) -> usize {
+        self.settings.peers.len()
     }
 }
 

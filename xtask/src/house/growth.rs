@@ -4,15 +4,15 @@
 
 use super::Finding;
 
-const MEMBER_METHODS_MAX: usize = 818;
-const NODE_METHODS_MAX: usize = 496;
+const MEMBER_FUNCTIONS_MAX: usize = 750;
+const NODE_FUNCTIONS_MAX: usize = 901;
 const LOCKING_FILES_MAX: usize = 73;
 
 /// The sums over the files seen so far.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Counts {
-    member_methods: usize,
-    node_methods: usize,
+    member_functions: usize,
+    node_functions: usize,
     locking_files: usize,
 }
 
@@ -23,9 +23,9 @@ impl Counts {
             return;
         }
         if path.starts_with("crates/lc-member/src/") {
-            self.member_methods += methods("Member", code);
+            self.member_functions += functions("Member", code);
         } else if path.starts_with("crates/lc-node/src/") {
-            self.node_methods += methods("Node", code);
+            self.node_functions += functions("Node", code);
             self.locking_files += usize::from(takes_lock(code));
         }
     }
@@ -33,8 +33,8 @@ impl Counts {
     /// A finding for each count above its limit.
     pub fn findings(&self) -> Vec<Finding> {
         let counts = [
-            ("methods of `Member`", self.member_methods, MEMBER_METHODS_MAX),
-            ("methods of `Node`", self.node_methods, NODE_METHODS_MAX),
+            ("functions that take `Member`", self.member_functions, MEMBER_FUNCTIONS_MAX),
+            ("functions that take `Node`", self.node_functions, NODE_FUNCTIONS_MAX),
             ("files that take the member's lock", self.locking_files, LOCKING_FILES_MAX),
         ];
         let exceeded = counts.into_iter().filter(|(_, count, limit)| count > limit);
@@ -44,19 +44,30 @@ impl Counts {
     }
 }
 
-/// The number of functions in a type's inherent `impl` blocks. Relies on rustfmt's indentation.
-fn methods(name: &str, code: &str) -> usize {
-    let (mut count, mut is_inside) = (0, false);
-    for line in code.lines() {
-        if let Some(implemented) = line.strip_prefix("impl ").and_then(|rest| rest.strip_suffix(" {")) {
+/// The number of functions that are in a type's inherent `impl` blocks, or have a parameter of that type. Relies on
+/// rustfmt's indentation.
+fn functions(name: &str, code: &str) -> usize {
+    let code = code.split("\nmod tests {").next().unwrap_or(code);
+    let (mut count, mut is_inside, mut rest) = (0, false, code);
+    for line in code.split_inclusive('\n') {
+        if let Some(implemented) = line.strip_prefix("impl ").and_then(|rest| rest.strip_suffix(" {\n")) {
             is_inside = !implemented.contains(" for ") && implemented.rsplit("::").next() == Some(name);
         } else if line.starts_with('}') {
             is_inside = false;
-        } else if is_inside && !line.starts_with("     ") {
-            count += usize::from(line.contains(" fn "));
+        } else if line.starts_with("fn ") || line.contains(" fn ") {
+            let is_method = is_inside && !line.starts_with("     ");
+            count += usize::from(is_method || has_parameter(name, rest));
         }
+        rest = &rest[line.len()..];
     }
     count
+}
+
+/// Whether the function with which `code` begins names the type before its result and its body.
+fn has_parameter(name: &str, code: &str) -> bool {
+    let signature = code.split(['{', ';']).next().unwrap_or(code);
+    let parameters = signature.rsplit_once(") ->").map_or(signature, |(parameters, _)| parameters);
+    parameters.split(|letter: char| !letter.is_alphanumeric() && letter != '_').any(|word| word == name)
 }
 
 fn takes_lock(code: &str) -> bool {
@@ -66,15 +77,22 @@ fn takes_lock(code: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::{Counts, LOCKING_FILES_MAX, MEMBER_METHODS_MAX, NODE_METHODS_MAX, methods};
+    use super::{Counts, LOCKING_FILES_MAX, MEMBER_FUNCTIONS_MAX, NODE_FUNCTIONS_MAX, functions};
 
     #[test]
     fn only_inherent_methods_of_the_type_count() {
         let body =
             "{\n    pub async fn a() {\n        fn nested() {}\n    }\n\n    fn b() {}\n}\nmod c {\n    fn d() {}\n}\n";
         for (head, count) in [("Node", 2), ("crate::Node", 2), ("NodeRuntime", 0), ("Host for crate::Node", 0)] {
-            assert_eq!(methods("Node", &format!("impl {head} {body}")), count, "{head}");
+            assert_eq!(functions("Node", &format!("impl {head} {body}")), count, "{head}");
         }
+    }
+
+    #[test]
+    fn a_function_counts_if_it_takes_the_type() {
+        let taking = "fn a(node: &Node) {}\nimpl B {\n    fn b(\n        node: Arc<Node>,\n    ) -> u8 {\n    }\n}\n";
+        let others = "fn c(id: NodeId) -> Node {}\nfn d() { Node::new() }\nmod tests {\n    fn e(node: Node) {}\n}\n";
+        assert_eq!([taking, others].map(|code| functions("Node", code)), [2, 0]);
     }
 
     #[test]
@@ -90,8 +108,8 @@ mod tests {
     #[test]
     fn each_count_fails_once_it_exceeds_its_limit() {
         let mut counts = Counts {
-            member_methods: MEMBER_METHODS_MAX,
-            node_methods: NODE_METHODS_MAX,
+            member_functions: MEMBER_FUNCTIONS_MAX,
+            node_functions: NODE_FUNCTIONS_MAX,
             locking_files: LOCKING_FILES_MAX,
         };
         counts.add("crates/lc-raft/src/a.rs", "impl Member {\n    fn a() {}\n}\n");

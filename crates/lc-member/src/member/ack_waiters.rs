@@ -5,14 +5,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::{Dot, NodeId, VersionVector};
+use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
 use lc_db::{AckRequirement, Among, is_among};
 use lc_policy::{Copies, DiscardedRange, Tables};
-use lc_repl::{Input, PeerView, Time};
+use lc_repl::{Input, PeerView, Replicator, Time};
 
 use super::Member;
 use super::commit::Dependency;
-use super::reads::requests::{Delivered, Settled, Ticket};
+use super::reads::requests::{Delivered, Requests, Settled, Ticket};
+use super::slices::batches::Received;
+use crate::Settings;
 
 /// Writes that wait, grouped by the copies they need, and in each group in the order in which they were executed.
 #[derive(Default)]
@@ -37,6 +39,67 @@ impl AckWaiters {
     /// Extends the timeout of every waiting write.
     pub(super) fn delay(&mut self, by: Time) {
         self.by_need.values_mut().flatten().for_each(|hold| hold.deadline += by);
+    }
+
+    /// Settles waiting writes that turn out not to count. Other regions pass over them, and would seem to have them.
+    pub(super) fn fail_discarded(&mut self, tables: &Tables, me: ReplicaId, requests: &mut Requests) {
+        let discards = tables.homes().discards.values().flatten();
+        let own: Vec<DiscardedRange> = discards.filter(|discard| discard.replica == me).copied().collect();
+        let mut by_need = std::mem::take(&mut self.by_need);
+        for hold in by_need.values_mut().flat_map(|holds| {
+            // A write does not say which table it is on, so one on another table may be called unknown, too.
+            holds.extract_if(.., |hold| own.iter().any(|discard| discard.has(hold.dot)))
+        }) {
+            let error = "the primary failed over before another node had the write: the write may have been discarded";
+            requests.settle(hold.ticket, Settled::Failed(lc_db::Error::Unknown(error.to_owned())));
+        }
+        by_need.retain(|_, holds| !holds.is_empty());
+        self.by_need = by_need;
+    }
+
+    /// Placements have changed: a region that lost a table does not count any more. A write that waits does not say which tables it is on, so a write to
+    /// another table may count a region too few.
+    pub(super) fn reevaluate_holds(&mut self, settings: &Settings, tables: &Tables, next: &Tables) {
+        let moved = next.restricted().iter().filter(|table| {
+            let before = tables.named_or_enclosing(&table.name);
+            before.policy.placement != table.policy.placement
+        });
+        let moved: Vec<_> = moved.cloned().collect();
+        if moved.is_empty() {
+            return;
+        }
+        let peers = settings.peers.iter().map(|peer| &peer.region);
+        let regions: BTreeSet<String> = peers.chain([&settings.region]).cloned().collect();
+        for ((need, among), mut holds) in std::mem::take(&mut self.by_need) {
+            let stays =
+                |region: &&String| is_among(&among, region) && moved.iter().all(|table| table.is_held_in(region));
+            let among: Among = Some(regions.iter().filter(stays).cloned().collect());
+            holds.iter_mut().for_each(|hold| hold.ack_requirement.among = among.clone());
+            self.by_need.entry((need, among)).or_default().extend(holds);
+        }
+        self.by_need.values_mut().for_each(|holds| holds.sort_by_key(|hold| hold.dot.seq));
+    }
+}
+
+impl Settings {
+    /// The zone of a peer in this region; `None` for this node's own zone, an unknown one, and other regions.
+    fn other_zone_of(&self, node: NodeId) -> Option<&str> {
+        let peer = self.peers.iter().find(|peer| peer.node == node)?;
+        let zone = peer.zone.as_deref().filter(|_| peer.region == self.region)?;
+        (zone != self.zone).then_some(zone)
+    }
+
+    /// How many zones of this region these nodes are in, this node's own zone among them.
+    pub(super) fn zone_count_of(&self, nodes: &[NodeId]) -> usize {
+        1 + nodes.iter().filter_map(|&node| self.other_zone_of(node)).collect::<BTreeSet<_>>().len()
+    }
+
+    /// How many regions, or zones of this region, these nodes are in.
+    fn copy_count(&self, tables: &Tables, need: Copies, holders: &[NodeId]) -> usize {
+        match need {
+            Copies::Regions(_) => self.region_count_of(tables, holders),
+            Copies::Zones(_) => self.zone_count_of(holders),
+        }
     }
 }
 
@@ -80,7 +143,7 @@ impl Member {
             view.up
                 && !is_excluded
                 && counts(self.region_of(*node))
-                && self.is_whole_at(view)
+                && is_whole_at(&self.tables, view)
                 && view.have.covers_all(writes)
         };
         Ok(self.replicator.peers().filter(has_writes).count())
@@ -93,28 +156,12 @@ impl Member {
             let reached = self.held_by(*need, among);
             let ready = holds.iter().take_while(|hold| hold.dot.seq <= reached).count();
             for hold in holds.drain(..ready) {
-                let regions = self.holders(hold.dot, *need, among);
+                let regions = holders(&self.settings, &self.tables, &self.replicator, hold.dot, *need, among);
                 let waited = now.saturating_sub(hold.since);
-                let copies = self.copy_count(*need, &regions);
+                let copies = self.settings.copy_count(&self.tables, *need, &regions);
                 let delivered = Delivered { regions, copies, waited, ..Delivered::default() };
                 self.acknowledge(now, hold.ticket, hold.dependency, delivered);
             }
-        }
-        by_need.retain(|_, holds| !holds.is_empty());
-        self.exchange.ack_waiters.by_need = by_need;
-    }
-
-    /// Settles waiting writes that turn out not to count. Other regions pass over them, and would seem to have them.
-    pub(super) fn fail_discarded(&mut self) {
-        let discards = self.tables.homes().discards.values().flatten();
-        let own: Vec<DiscardedRange> = discards.filter(|discard| discard.replica == self.me).copied().collect();
-        let mut by_need = std::mem::take(&mut self.exchange.ack_waiters.by_need);
-        for hold in by_need.values_mut().flat_map(|holds| {
-            // A write does not say which table it is on, so one on another table may be called unknown, too.
-            holds.extract_if(.., |hold| own.iter().any(|discard| discard.has(hold.dot)))
-        }) {
-            let error = "the primary failed over before another node had the write: the write may have been discarded";
-            self.exchange.requests.settle(hold.ticket, Settled::Failed(lc_db::Error::Unknown(error.to_owned())));
         }
         by_need.retain(|_, holds| !holds.is_empty());
         self.exchange.ack_waiters.by_need = by_need;
@@ -128,8 +175,15 @@ impl Member {
                 std::mem::take(holds).into_iter().partition(|hold| hold.deadline <= now);
             *holds = left;
             for hold in late {
-                let holders = self.holders(hold.dot, hold.ack_requirement.copies, &hold.ack_requirement.among);
-                let have = self.copy_count(hold.ack_requirement.copies, &holders);
+                let holders = holders(
+                    &self.settings,
+                    &self.tables,
+                    &self.replicator,
+                    hold.dot,
+                    hold.ack_requirement.copies,
+                    &hold.ack_requirement.among,
+                );
+                let have = self.settings.copy_count(&self.tables, hold.ack_requirement.copies, &holders);
                 let waited = now.saturating_sub(hold.since);
                 let error = lc_db::Error::NoAck {
                     have: have as u16,
@@ -145,34 +199,6 @@ impl Member {
         self.exchange.ack_waiters.by_need = by_need;
     }
 
-    /// Placements have changed: a region that lost a table does not count any more. A write that waits does not say which tables it is on, so a write to
-    /// another table may count a region too few.
-    pub(super) fn reevaluate_holds(&mut self, tables: &Tables) {
-        let moved = tables.restricted().iter().filter(|table| {
-            let before = self.tables.named_or_enclosing(&table.name);
-            before.policy.placement != table.policy.placement
-        });
-        let moved: Vec<_> = moved.cloned().collect();
-        if moved.is_empty() {
-            return;
-        }
-        let peers = self.settings.peers.iter().map(|peer| &peer.region);
-        let regions: BTreeSet<String> = peers.chain([&self.settings.region]).cloned().collect();
-        for ((need, among), mut holds) in std::mem::take(&mut self.exchange.ack_waiters.by_need) {
-            let stays =
-                |region: &&String| is_among(&among, region) && moved.iter().all(|table| table.is_held_in(region));
-            let among: Among = Some(regions.iter().filter(stays).cloned().collect());
-            holds.iter_mut().for_each(|hold| hold.ack_requirement.among = among.clone());
-            self.exchange.ack_waiters.by_need.entry((need, among)).or_default().extend(holds);
-        }
-        self.exchange.ack_waiters.by_need.values_mut().for_each(|holds| holds.sort_by_key(|hold| hold.dot.seq));
-    }
-
-    /// Whether a peer has all of each write that its vector covers: it goes by no placement that is unknown here.
-    pub(super) fn is_whole_at(&self, view: &PeerView) -> bool {
-        view.placement <= self.tables.version
-    }
-
     /// The highest sequence number of this replica of which there are as many copies as needed, its own included.
     fn held_by(&self, need: Copies, among: &Among) -> u64 {
         let mut by_place: BTreeMap<&str, u64> = BTreeMap::new();
@@ -180,12 +206,12 @@ impl Member {
             // A region outside of `among` hears of the write, but gets none of its contents.
             // A failover does not wait for an excluded peer, so a copy there would not survive it.
             let is_excluded = self.tables.homes().excludes(self.settings.node, node);
-            if is_excluded || !is_among(among, self.region_of(node)) || !self.is_whole_at(&view) {
+            if is_excluded || !is_among(among, self.region_of(node)) || !is_whole_at(&self.tables, &view) {
                 continue;
             }
             let place = match need {
                 Copies::Regions(_) => Some(self.region_of(node)).filter(|region| *region != self.settings.region),
-                Copies::Zones(_) => self.other_zone_of(node),
+                Copies::Zones(_) => self.settings.other_zone_of(node),
             };
             let Some(place) = place else { continue };
             let reached = by_place.entry(place).or_default();
@@ -198,35 +224,27 @@ impl Member {
             Some(others) => reached.get(others).copied().unwrap_or(0),
         }
     }
+}
 
-    /// How many regions, or zones of this region, these nodes are in.
-    fn copy_count(&self, need: Copies, holders: &[NodeId]) -> usize {
-        match need {
-            Copies::Regions(_) => self.region_count_of(holders),
-            Copies::Zones(_) => self.zone_count_of(holders),
-        }
-    }
+/// Whether a peer has all of each write that its vector covers: it goes by no placement that is unknown here.
+pub(super) fn is_whole_at(tables: &Tables, view: &PeerView) -> bool {
+    view.placement <= tables.version
+}
 
-    /// The zone of a peer in this region; `None` for this node's own zone, an unknown one, and other regions.
-    fn other_zone_of(&self, node: NodeId) -> Option<&str> {
-        let peer = self.settings.peers.iter().find(|peer| peer.node == node)?;
-        let zone = peer.zone.as_deref().filter(|_| peer.region == self.settings.region)?;
-        (zone != self.settings.zone).then_some(zone)
-    }
-
-    /// How many zones of this region these nodes are in, this node's own zone among them.
-    pub(super) fn zone_count_of(&self, nodes: &[NodeId]) -> usize {
-        1 + nodes.iter().filter_map(|&node| self.other_zone_of(node)).collect::<BTreeSet<_>>().len()
-    }
-
-    /// Nodes that have a write durably, this one first. Where zones are needed, only those of this region count.
-    fn holders(&self, dot: Dot, need: Copies, among: &Among) -> Vec<NodeId> {
-        let is_near = |node: NodeId| matches!(need, Copies::Regions(_)) || self.other_zone_of(node).is_some();
-        let is_excluded = |node: NodeId| self.tables.homes().excludes(self.settings.node, node);
-        let counts = |node: NodeId| is_among(among, self.region_of(node)) && is_near(node) && !is_excluded(node);
-        let holds =
-            |(node, view): &(NodeId, PeerView)| view.have.covers(dot) && counts(*node) && self.is_whole_at(view);
-        let others = self.replicator.peers().filter(holds).map(|(node, _)| node);
-        std::iter::once(self.settings.node).chain(others).collect()
-    }
+/// Nodes that have a write durably, this one first. Where zones are needed, only those of this region count.
+fn holders(
+    settings: &Settings,
+    tables: &Tables,
+    replicator: &Replicator<Received>,
+    dot: Dot,
+    need: Copies,
+    among: &Among,
+) -> Vec<NodeId> {
+    let is_near = |node: NodeId| matches!(need, Copies::Regions(_)) || settings.other_zone_of(node).is_some();
+    let is_excluded = |node: NodeId| tables.homes().excludes(settings.node, node);
+    let counts =
+        |node: NodeId| is_among(among, settings.region_of(tables, node)) && is_near(node) && !is_excluded(node);
+    let holds = |(node, view): &(NodeId, PeerView)| view.have.covers(dot) && counts(*node) && is_whole_at(tables, view);
+    let others = replicator.peers().filter(holds).map(|(node, _)| node);
+    std::iter::once(settings.node).chain(others).collect()
 }

@@ -21,13 +21,16 @@ mod retention;
 mod slots;
 mod sql;
 
+use std::sync::Arc;
+
 use lc_core::{ReplicaId, VersionVector};
-use lc_journal::Position;
+use lc_journal::{Journal, Position};
 use lc_policy::{DEFAULT_TABLE, KeyClass, Shard, SlotSet, Table, Tables, parent_of, sql_database};
 
 use super::Member;
+use super::commit::Commits;
 use crate::log::begins_after;
-use crate::{CommitState, Dependency};
+use crate::{CommitState, Dependency, Settings};
 use batch::Item;
 use cursor::Mode;
 use erased::Erased;
@@ -137,10 +140,11 @@ impl Feed {
     }
 
     fn open_as(member: &Member, name: &str, start: Start, is_part: bool) -> Result<Feed, FeedError> {
-        let now = |mode| Cursor { is_part, ..Cursor::now(member, name, mode) };
+        let now =
+            |mode| Cursor { is_part, ..Cursor::now(&member.settings, &member.tables, &member.replicator, name, mode) };
         let mode = |records| if records { Mode::Records } else { Mode::Changes };
         if !is_part || sql_database(name).is_none() {
-            held_table(member, &member.tables, name)?;
+            held_table(&member.settings, &member.tables, name)?;
         }
         let is_new = matches!(start, Start::Now { .. } | Start::Snapshot);
         let mut cursor = match start {
@@ -165,7 +169,7 @@ impl Feed {
             cursor.mode = Mode::Records;
         }
         let feed = Feed {
-            journal: JournalReader::after(member, &cursor.passed),
+            journal: JournalReader::after(&member.replicator, &member.write_path.journal, &cursor.passed),
             cursor,
             records: RecordReader::default(),
             decode_tables: None,
@@ -213,11 +217,11 @@ impl Feed {
             return self.follow_database(member);
         }
         let tables = self.tables(member)?;
-        let table = held_table(member, tables, &self.cursor.table)?;
+        let table = held_table(&member.settings, tables, &self.cursor.table)?;
         if let Some((event, cursor)) = notices::next(member, tables, table, &self.cursor) {
             self.cursor = cursor;
             self.rewind(member);
-            return Ok(self.deliver(member, event.into_iter().map(Item::Event).collect()));
+            return Ok(self.deliver(&member.tables, event.into_iter().map(Item::Event).collect()));
         }
         // The shard no longer tracks the commits of a database that has left it.
         if self.held.is_some() && self.cursor.next_database_move(&member.tables).is_some() {
@@ -258,8 +262,9 @@ impl Feed {
         }
         let tables = self.tables(member)?;
         if !self.lacks_schema(member) {
-            let table = held_table(member, tables, &cursor.table)?;
-            if sql_database(&cursor.table).is_some() && cursor.definition != notices::definition(member, tables, table)
+            let table = held_table(&member.settings, tables, &cursor.table)?;
+            if sql_database(&cursor.table).is_some()
+                && cursor.definition != notices::definition(&member.settings, tables, table)
             {
                 return Err(FeedError::expired(
                     "its feed has other partitions of the database than this region stores",
@@ -273,7 +278,7 @@ impl Feed {
         if !member.state_transfer.is_even() {
             return Ok(Some("this node is copying records from another node".to_owned()));
         }
-        if !has_entries_after(member, &cursor.passed) {
+        if !has_entries_after(&member.state_transfer.adopted, &member.write_path.journal, &cursor.passed) {
             return Err(FeedError::expired(GAP));
         }
         let is_behind =
@@ -283,22 +288,22 @@ impl Feed {
 
     /// Forgets everything that was read and not delivered.
     fn rewind(&mut self, member: &Member) {
-        self.journal = JournalReader::after(member, &self.cursor.passed);
+        self.journal = JournalReader::after(&member.replicator, &member.write_path.journal, &self.cursor.passed);
         (self.records, self.sql, self.held) = (RecordReader::default(), None, None);
     }
 
     fn announce(&mut self, member: &Member, event: Event, mode: Mode) -> Step {
-        self.deliver(member, vec![Item::Event(event), Item::Advance(Advance::Mode(mode))])
+        self.deliver(&member.tables, vec![Item::Event(event), Item::Advance(Advance::Mode(mode))])
     }
 
-    fn deliver(&mut self, member: &Member, items: Vec<Item>) -> Step {
+    fn deliver(&mut self, tables: &Arc<Tables>, items: Vec<Item>) -> Step {
         let start = self.cursor.clone();
         for item in &items {
             if let Item::Advance(advance) = item {
                 self.cursor.advance(advance);
             }
         }
-        Step::Events(Box::new(Batch { start, items, tables: member.tables.clone() }))
+        Step::Events(Box::new(Batch { start, items, tables: tables.clone() }))
     }
 
     fn follow_journal(
@@ -309,7 +314,7 @@ impl Feed {
     ) -> Result<Step, FeedError> {
         if let Some(change) = self.cursor.due_slot_change(&member.tables, &self.cursor.passed) {
             let notice = self.cursor.pass_slot_change(change);
-            return Ok(self.deliver(member, notice.into_iter().map(Item::Event).collect()));
+            return Ok(self.deliver(&member.tables, notice.into_iter().map(Item::Event).collect()));
         }
         if self.backlog_end.is_none_or(|end| self.journal.has_passed(end)) {
             self.backlog_end = None;
@@ -318,18 +323,19 @@ impl Feed {
         if self.journal.slices.is_empty() {
             return Ok(self.journal.prepare(member));
         }
-        if let Err(error) = self.erased.refresh(member, &table.name, &self.cursor.passed) {
+        if let Err(error) = self.erased.refresh(&member.records, &table.name, &self.cursor.passed) {
             return Ok(Step::Waiting(error.to_string()));
         }
         let (mut items, mut taken, count) = (Vec::new(), self.cursor.passed.clone(), self.journal.slices.len());
-        let obstacle = |journal: &JournalReader| why_not_yet(member, table, journal.slices.front()?);
+        let obstacle =
+            |journal: &JournalReader| why_not_yet(&member.tables, &member.commits, table, journal.slices.front()?);
         while obstacle(&self.journal).is_none()
             && self.cursor.due_slot_change(&member.tables, &taken).is_none()
             && let Some(slice) = self.journal.slices.pop_front()
         {
             self.check_complete(&member.tables, table, &slice, &taken)?;
             let (entry, is_last) = (slice.entry.clone(), slice.is_last);
-            self.pass(member, slice, may_show, &mut items);
+            self.pass(&member.settings, &member.tables, slice, may_show, &mut items);
             if !is_last {
                 continue;
             }
@@ -343,7 +349,7 @@ impl Feed {
             }
         }
         Ok(match obstacle(&self.journal).filter(|_| self.journal.slices.len() == count) {
-            None => self.deliver(member, items),
+            None => self.deliver(&member.tables, items),
             Some(why) => Step::Waiting(why.to_owned()),
         })
     }
@@ -376,16 +382,25 @@ impl Feed {
     }
 
     /// Turns a committed or discarded part of an entry into events, and queues the records that it has changed.
-    fn pass(&mut self, member: &Member, slice: Slice, may_show: &dyn Fn(&[u8]) -> bool, items: &mut Vec<Item>) {
+    fn pass(
+        &mut self,
+        settings: &Settings,
+        tables: &Tables,
+        slice: Slice,
+        may_show: &dyn Fn(&[u8]) -> bool,
+        items: &mut Vec<Item>,
+    ) {
         let (entry, dot, count) = (&slice.entry, slice.entry.dot, items.len());
         for op in slice.ops {
-            let is_hidden = |key: &[u8]| member.tables.is_op_discarded(entry.anchor(), key, dot) || !may_show(key);
+            let is_hidden = |key: &[u8]| tables.is_op_discarded(entry.anchor(), key, dot) || !may_show(key);
             if op.key.as_deref().is_some_and(|key| is_hidden(key) || !self.cursor.shard.owns(key)) {
                 continue;
             }
             let (event, part) = match op.key.as_ref().and_then(|key| self.erased.find(key, entry)) {
                 Some(erased) => (Some(Event::Erased(erased.hash)), erased.accepts_writes.then_some(Part::Existing)),
-                None => (op.change.map(|change| change.made_in(member.region_of(dot.replica.node()))), op.part),
+                None => {
+                    (op.change.map(|change| change.made_in(settings.region_of(tables, dot.replica.node()))), op.part)
+                }
             };
             if let Some(event) = event.filter(|_| !self.cursor.has_change(dot, op.index)) {
                 // Consecutive ops on an erased key have one event.
@@ -421,7 +436,7 @@ impl Feed {
         {
             let name = self.cursor.table.as_str();
             let is_wanted = |key: &[u8]| is_in_feed(&member.tables, name, key) && is_in_slots(key);
-            if let Err(error) = self.records.queue_page(member, &self.cursor, from, &is_wanted) {
+            if let Err(error) = self.records.queue_page(&member.records, &self.cursor, from, &is_wanted) {
                 return Step::Waiting(error.to_string());
             }
             // An uncommitted deletion may be the reason why the page lacks a key.
@@ -442,7 +457,7 @@ impl Feed {
     }
 
     fn release_records(&mut self, member: &Member) -> Step {
-        let Some(held) = self.held.take() else { return self.deliver(member, Vec::new()) };
+        let Some(held) = self.held.take() else { return self.deliver(&member.tables, Vec::new()) };
         let why = match member.state_of(&held.dependency) {
             CommitState::Discarded => {
                 self.rewind(member);
@@ -455,8 +470,10 @@ impl Feed {
             },
             CommitState::Committed => {
                 let table = &held.table;
-                self.cursor.shown.merge(&lowered(&held.applied, |replica| member.committed_upto(table, replica)));
-                return self.deliver(member, held.items);
+                self.cursor
+                    .shown
+                    .merge(&lowered(&held.applied, |replica| member.commits.reached(&member.tables, table, replica)));
+                return self.deliver(&member.tables, held.items);
             }
         };
         self.held = Some(held);
@@ -465,15 +482,15 @@ impl Feed {
 }
 
 /// A declared table that this region may show.
-fn held_table<'a>(member: &Member, tables: &'a Tables, name: &str) -> Result<&'a Table, FeedError> {
+fn held_table<'a>(settings: &Settings, tables: &'a Tables, name: &str) -> Result<&'a Table, FeedError> {
     let table = tables.named(name).ok_or_else(|| FeedError::NoSuchTable(name.to_owned()))?;
-    let region = &member.settings.region;
+    let region = &settings.region;
     if table.is_held_in(region) { Ok(table) } else { Err(lc_db::Error::elsewhere(table, region).into()) }
 }
 
 /// Whether the journal has every applied entry that a vector does not cover.
-fn has_entries_after(member: &Member, passed: &VersionVector) -> bool {
-    passed.covers_all(&begins_after(&member.write_path.journal, &member.state_transfer.adopted))
+fn has_entries_after(adopted: &VersionVector, journal: &Journal, passed: &VersionVector) -> bool {
+    passed.covers_all(&begins_after(journal, adopted))
 }
 
 fn has_readable_rows(member: &Member) -> bool {
@@ -491,17 +508,17 @@ fn is_in_feed(tables: &Tables, table: &str, key: &[u8]) -> bool {
 
 /// Why a slice must wait: a failover could still discard its ops, or their writer knew the outcome of a move before
 /// this node. Neither concerns a flush.
-fn why_not_yet(member: &Member, table: &Table, slice: &Slice) -> Option<&'static str> {
+fn why_not_yet(tables: &Tables, commits: &Commits, table: &Table, slice: &Slice) -> Option<&'static str> {
     let table = slice.entry.anchor().unwrap_or(&table.name);
     let mut keys = slice.ops.iter().filter_map(|op| op.key.as_deref()).peekable();
-    if keys.peek().is_some() && member.commit_state(table, slice.entry.dot) == CommitState::Pending {
+    if keys.peek().is_some() && commits.commit_state(tables, table, slice.entry.dot) == CommitState::Pending {
         return Some(UNCOMMITTED);
     }
-    keys.any(|key| is_importing(member, key)).then_some(slots::UNKNOWN)
+    keys.any(|key| is_importing(tables, key)).then_some(slots::UNKNOWN)
 }
 
-fn is_importing(member: &Member, key: &[u8]) -> bool {
-    member.tables.slot_moves().running.as_ref().is_some_and(|it| !it.is_source && it.outcome.is_none() && it.has(key))
+fn is_importing(tables: &Tables, key: &[u8]) -> bool {
+    tables.slot_moves().running.as_ref().is_some_and(|it| !it.is_source && it.outcome.is_none() && it.has(key))
 }
 
 /// A vector without the sequence numbers above each replica's limit.

@@ -10,6 +10,8 @@ use super::Member;
 use super::clock_watch::{Apart, ClockWatch, PeerClock};
 use super::remote::clock_guard::ClockGuard;
 use super::storage::records::Records;
+use super::write_path::WritePath;
+use crate::Settings;
 
 /// The clocks, and how they were judged at the last tick.
 #[derive(Debug)]
@@ -108,27 +110,42 @@ impl Clocks {
     }
 }
 
+impl WritePath {
+    /// How far the next stamp would be ahead of this node's clock, ms, if that is more than peers accept. It can be because this clock showed a later time
+    /// when a write was executed, or because a peer's clock did with which this one agreed then.
+    fn next_stamp_ahead(&self, settings: &Settings, wall_ms: u64) -> Option<u64> {
+        let ahead_ms = self.clock.last().ms().saturating_sub(wall_ms);
+        // Peers whose clocks are right may be ahead of this one by as much as the bound, and so may their stamps.
+        (ahead_ms > settings.max_offset_ms.saturating_mul(2)).then_some(ahead_ms)
+    }
+}
+
 impl Member {
     /// Determines whether writes may be timestamped by this node's clock. Returns the time to go by until the next tick.
     pub(super) fn judge_clock(&mut self, now: Time, wall_ms: u64) -> u64 {
         // A node without links has no clock to compare with.
-        let (me, peers) = (self.settings.node, if self.is_offline() { &[][..] } else { &self.settings.peers[..] });
+        let (me, peers) = (
+            self.settings.node,
+            if self.settings.is_offline(&self.tables) { &[][..] } else { &self.settings.peers[..] },
+        );
         let others = |node| peers.iter().any(|peer| peer.node == node && node != me);
         self.clocks.watch.keep(others);
         let count = peers.iter().filter(|peer| peer.node != me).count();
-        if self.is_offline() {
+        if self.settings.is_offline(&self.tables) {
             self.clocks.start_guard(now, wall_ms, self.write_path.clock.last());
         }
-        let is_remote = self.as_remote().is_some();
+        let is_remote = self.settings.as_remote(&self.tables).is_some();
         let remedy = if is_remote { AHEAD_OF_REMOTE } else { AHEAD };
         let why = match self.clocks.judge(now, wall_ms, count) {
             Some(apart) => Some(format!("{apart}; {APART}")),
-            None if count > 0 || is_remote => self.next_stamp_ahead(self.clocks.latest(wall_ms)).map(|ms| {
-                format!(
-                    "the timestamps of this node's writes would be {ms} ms ahead of its clock, and its peers would \
+            None if count > 0 || is_remote => {
+                self.write_path.next_stamp_ahead(&self.settings, self.clocks.latest(wall_ms)).map(|ms| {
+                    format!(
+                        "the timestamps of this node's writes would be {ms} ms ahead of its clock, and its peers would \
                     reject them; {remedy}"
-                )
-            }),
+                    )
+                })
+            }
             None => None,
         };
         if self.health.clock(why) {
@@ -155,7 +172,7 @@ impl Member {
         if let Some((guard, created_ms)) = self.clocks.guard.as_mut().zip(bundle_created_ms) {
             guard.note_bundle(now, wall_ms, created_ms);
         }
-        if self.is_offline() {
+        if self.settings.is_offline(&self.tables) {
             self.judge_clock(now, wall_ms);
         }
     }
@@ -168,21 +185,13 @@ impl Member {
     /// Takes a remote node's wall clock as correct, and dates new writes by it even if earlier ones have later
     /// timestamps. A write replaces the values that it has seen, whatever their timestamps. Durable after a flush.
     pub fn accept_clock(&mut self, now: Time, wall_ms: u64) {
-        self.clocks.guard = self.is_offline().then(|| ClockGuard::trusting(now, wall_ms));
+        self.clocks.guard = self.settings.is_offline(&self.tables).then(|| ClockGuard::trusting(now, wall_ms));
         self.clocks.stored_ms = None;
         let right_ms = self.judge_clock(now, wall_ms);
         if self.hlc().ms() > right_ms.saturating_add(self.settings.max_offset_ms) {
             self.write_path.clock = HlcClock::resume(Hlc::from_ms(right_ms));
             self.judge_clock(now, wall_ms);
         }
-    }
-
-    /// How far the next stamp would be ahead of this node's clock, ms, if that is more than peers accept. It can be because this clock showed a later time
-    /// when a write was executed, or because a peer's clock did with which this one agreed then.
-    fn next_stamp_ahead(&self, wall_ms: u64) -> Option<u64> {
-        let ahead_ms = self.write_path.clock.last().ms().saturating_sub(wall_ms);
-        // Peers whose clocks are right may be ahead of this one by as much as the bound, and so may their stamps.
-        (ahead_ms > self.settings.max_offset_ms.saturating_mul(2)).then_some(ahead_ms)
     }
 }
 

@@ -51,11 +51,6 @@ impl StoredShard {
 }
 
 impl Member {
-    /// Whether peers must not learn this node's version vector yet.
-    pub(super) fn is_unconfirmed_clone(&self) -> bool {
-        self.foreign_rows.shard.is_unconfirmed
-    }
-
     /// Stores the number of this node's shard, or stops a clone whose source has another one.
     pub(super) fn follow_shard(&mut self) {
         let Some(number) = self.tables.shard().map(|shard| shard.number).filter(|_| !self.broken) else { return };
@@ -73,6 +68,11 @@ impl Member {
         if stored.number.replace(number) != Some(number) {
             self.records.table.put(Bytes::from_static(SHARD_ROW), Some(Bytes::copy_from_slice(&number.to_le_bytes())));
         }
+    }
+
+    /// Whether peers must not learn this node's version vector yet.
+    pub(super) fn is_unconfirmed_clone(&self) -> bool {
+        self.foreign_rows.shard.is_unconfirmed
     }
 }
 

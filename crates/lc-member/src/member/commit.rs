@@ -34,6 +34,7 @@ use lc_repl::Time;
 use super::{Member, Outgoing, versions};
 use crate::unsynced::key_hash;
 use crate::wire::CommitRule;
+use dependency::under_present_tables;
 use points::Points;
 use read_leases::ReadLeases;
 use reports::Reports;
@@ -104,7 +105,7 @@ impl Commits {
     }
 
     /// The sequence number up to which every write of `replica` to a table is committed or discarded.
-    fn reached(&self, tables: &Tables, table: &str, replica: ReplicaId) -> u64 {
+    pub(super) fn reached(&self, tables: &Tables, table: &str, replica: ReplicaId) -> u64 {
         let Some(guard) = self.guards.get(table) else { return u64::MAX };
         let Some(points) = self.points.get(&guard.rule) else { return 0 };
         let mut reached = points.certain.get(replica);
@@ -118,6 +119,29 @@ impl Commits {
             }
         }
         reached
+    }
+
+    /// Records the keys of guarded tables that an applied entry has changed. `samples` has an op for each key.
+    pub(super) fn note_uncommitted(&mut self, tables: &Tables, me: ReplicaId, entry: &Entry, samples: &[Op]) {
+        if self.guards.is_empty() || entry.is_slot_move() {
+            return;
+        }
+        self.note_unguarded(tables, entry);
+        let (commits, mut previous) = (self, None);
+        for key in samples.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
+            if previous.replace(key) == Some(key) || KeyClass::test(key, KeyClass::survives_failover) {
+                continue;
+            }
+            let table = tables.of_key(key);
+            let Some((table, guard)) = commits.guards.get_key_value(table.name.as_str()) else { continue };
+            // A transaction over several primaries is committed or discarded as a write to its anchor table.
+            let anchor = entry.anchor().and_then(|anchor| commits.guards.get_key_value(anchor));
+            let names = (table, anchor.map_or(table, |(anchor, _)| anchor));
+            commits.uncommitted.changed(names, key_hash(key), entry.dot);
+            if guard.rule.has_leases && entry.dot.replica != me {
+                commits.reports.unacknowledged.insert(entry.dot.replica.node());
+            }
+        }
     }
 }
 
@@ -144,11 +168,11 @@ impl Member {
     /// Updates the guarded tables after the tables or the nodes have changed. `before` are the previous tables.
     pub(super) fn update_guards(&mut self, before: &Tables) {
         let nodes: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]).collect();
-        let (regions, tables) = (self.region_count_of(&nodes), self.tables.clone());
+        let (regions, tables) = (self.settings.region_count_of(&self.tables, &nodes), self.tables.clone());
         let guard = |table: &Arc<Table>| Some((Arc::from(table.name.as_str()), Guard::of(table, regions)?));
         let mut guards: BTreeMap<Arc<str>, Guard> = tables.iter().filter_map(guard).collect();
         // A remote node receives only entries that no failover can discard.
-        guards.retain(|_, _| self.as_remote().is_none());
+        guards.retain(|_, _| self.settings.as_remote(&self.tables).is_none());
         let commits = &mut self.commits;
         let is_new = |name: &&Arc<str>| {
             let is_held = |tables: &Tables| tables.named(name).is_some_and(|it| it.is_held_in(&self.settings.region));
@@ -217,29 +241,6 @@ impl Member {
         self.shown().iter().map(last).filter(|dot| dot.seq > 0).collect()
     }
 
-    /// Records the keys of guarded tables that an applied entry has changed. `samples` has an op for each key.
-    pub(super) fn note_uncommitted(&mut self, entry: &Entry, samples: &[Op]) {
-        if self.commits.guards.is_empty() || entry.is_slot_move() {
-            return;
-        }
-        self.note_unguarded(entry);
-        let (commits, mut previous) = (&mut self.commits, None);
-        for key in samples.iter().filter(|op| !matches!(op, Op::Answered { .. })).filter_map(Op::key) {
-            if previous.replace(key) == Some(key) || KeyClass::test(key, KeyClass::survives_failover) {
-                continue;
-            }
-            let table = self.tables.of_key(key);
-            let Some((table, guard)) = commits.guards.get_key_value(table.name.as_str()) else { continue };
-            // A transaction over several primaries is committed or discarded as a write to its anchor table.
-            let anchor = entry.anchor().and_then(|anchor| commits.guards.get_key_value(anchor));
-            let tables = (table, anchor.map_or(table, |(anchor, _)| anchor));
-            commits.uncommitted.changed(tables, key_hash(key), entry.dot);
-            if guard.rule.has_leases && entry.dot.replica != self.me {
-                commits.reports.unacknowledged.insert(entry.dot.replica.node());
-            }
-        }
-    }
-
     /// Advances the commit points, and releases whatever has waited for them. Runs after every message, sync and tick.
     pub(super) fn advance_commits(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         if self.commits.is_idle() {
@@ -271,7 +272,11 @@ impl Member {
         (self.commits.uncommitted, self.commits.unguarded) = (uncommitted, unguarded);
         versions::advance(self);
         // The report goes first, so that the receiver of a forwarded reply can read its key without waiting.
-        self.send_commit_reports(now, has_own_leased || has_own && !self.can_count_for_others(), out);
+        self.send_commit_reports(
+            now,
+            has_own_leased || has_own && !self.settings.can_count_for_others(&self.tables),
+            out,
+        );
         self.release_waiting(now);
     }
 }
@@ -281,7 +286,7 @@ impl Member {
 pub(super) fn dependency_on_locks(member: &Member, key: &[u8], has_written: bool) -> Dependency {
     let mut dependency = if has_written { Dependency::default() } else { member.dependency_on_tables(&[key]) };
     dependency.add(&member.tables.of_key(key).name.as_str().into(), member.last_dot());
-    member.under_present_tables(dependency)
+    under_present_tables(&member.tables, dependency)
 }
 
 /// The last writes in the rows of a SQL partition that may be uncommitted, each with the table whose rule commits it.

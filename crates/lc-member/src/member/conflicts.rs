@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use lc_crdt::{Cell, Head, Kind, StoredHead, head_of, head_span};
 use lc_db::{Expiry, Reply, Txn};
-use lc_policy::KeyClass;
+use lc_policy::{KeyClass, Tables};
 
 use super::Member;
 use super::storage::records::{Lost, Records};
@@ -34,33 +34,7 @@ pub struct Conflicts {
     pub next: Option<Vec<u8>>,
 }
 
-impl Member {
-    /// Losing writes, oldest first.
-    pub fn conflicts(&self, filter: &Filter<'_>) -> Result<Page, Error> {
-        self.ledger.list(&self.records.table, filter)
-    }
-
-    /// One losing write.
-    pub fn conflict(&self, id: LossId) -> Result<Option<LossRecord>, Error> {
-        self.ledger.get(&self.records.table, id)
-    }
-
-    /// The ledger's totals, by table.
-    pub fn conflict_totals(&self) -> Vec<(String, Totals)> {
-        self.ledger.totals()
-    }
-
-    /// Searches up to `limit` keys of a table, from `from` on, for values that a rule for single values would make lose.
-    pub fn collapsible(&self, table: &str, from: Option<&[u8]>, limit: usize) -> Result<Conflicts, Error> {
-        self.collapsible_among(&|key| self.belongs(key, table), from, limit)
-    }
-
-    /// Like [`Member::collapsible`], for a table that is about to get `hash_tags`.
-    pub fn collapsible_with_tags(&self, table: &str, from: Option<&[u8]>, limit: usize) -> Result<Conflicts, Error> {
-        let is_tagged = |key: &[u8]| lc_policy::tagged_table_of(key) == Some(table.as_bytes());
-        self.collapsible_among(&|key| self.belongs(key, table) || is_tagged(key), from, limit)
-    }
-
+impl Records {
     fn collapsible_among(
         &self,
         is_wanted: &dyn Fn(&[u8]) -> bool,
@@ -69,7 +43,7 @@ impl Member {
     ) -> Result<Conflicts, Error> {
         let (start, end) = head_span(0);
         let (mut looked, mut outcome, mut bad) = (0, Conflicts::default(), None);
-        let stopped_at = self.records.scan_briefly(from.unwrap_or(&start), &end, &mut |row, bytes| {
+        let stopped_at = self.scan_briefly(from.unwrap_or(&start), &end, &mut |row, bytes| {
             if looked >= limit {
                 outcome.next = Some(row.to_vec());
                 return false;
@@ -90,17 +64,38 @@ impl Member {
             None => Ok(outcome),
         }
     }
+}
+
+impl Member {
+    /// Losing writes, oldest first.
+    pub fn conflicts(&self, filter: &Filter<'_>) -> Result<Page, Error> {
+        self.ledger.list(&self.records.table, filter)
+    }
+
+    /// One losing write.
+    pub fn conflict(&self, id: LossId) -> Result<Option<LossRecord>, Error> {
+        self.ledger.get(&self.records.table, id)
+    }
+
+    /// The ledger's totals, by table.
+    pub fn conflict_totals(&self) -> Vec<(String, Totals)> {
+        self.ledger.totals()
+    }
+
+    /// Searches up to `limit` keys of a table, from `from` on, for values that a rule for single values would make lose.
+    pub fn collapsible(&self, table: &str, from: Option<&[u8]>, limit: usize) -> Result<Conflicts, Error> {
+        self.records.collapsible_among(&|key| belongs(&self.tables, key, table), from, limit)
+    }
+
+    /// Like [`Member::collapsible`], for a table that is about to get `hash_tags`.
+    pub fn collapsible_with_tags(&self, table: &str, from: Option<&[u8]>, limit: usize) -> Result<Conflicts, Error> {
+        let is_tagged = |key: &[u8]| lc_policy::tagged_table_of(key) == Some(table.as_bytes());
+        self.records.collapsible_among(&|key| belongs(&self.tables, key, table) || is_tagged(key), from, limit)
+    }
 
     /// The concurrent values and increments of a key's string.
     pub fn string_cell(&self, key: &[u8]) -> Result<Cell, Error> {
         Ok(StoredHead::read(&self.records, key)?.head.string)
-    }
-
-    /// Whether a key belongs to a table, or would by its prefix if the table were declared.
-    pub(super) fn belongs(&self, key: &[u8], table: &str) -> bool {
-        let present = &self.tables.of_key(key).name;
-        let is_in_partition = lc_policy::parent_of(present).is_some() || KeyClass::of(key).is_global();
-        present == table || !is_in_partition && lc_policy::names_table(key, table, false)
     }
 
     /// Writes losses that have just happened into the ledger, beside the rows that changed.
@@ -114,7 +109,7 @@ impl Member {
         match note_lost(&mut self.records, &self.settings.region, &mut self.ledger) {
             Ok(new) => self.counters.conflicts += new,
             // A ledger that cannot be read is a record of the past, and no reason to stop.
-            Err(_) if self.met_corruption() => {}
+            Err(_) if self.upkeep.disk_repair.met_corruption(&self.records) => {}
             Err(error) => self.health.fail(format!("conflict ledger: {error}")),
         }
     }
@@ -131,7 +126,7 @@ impl Member {
         });
         if let Err(error) = evicted
             && fetches.is_empty()
-            && !self.met_corruption()
+            && !self.upkeep.disk_repair.met_corruption(&self.records)
         {
             self.health.fail(format!("conflict ledger: {error}"));
         }
@@ -208,3 +203,10 @@ fn bounds(tables: &lc_policy::Tables, region: &str, table: &str) -> Bounds {
 }
 
 const EVICT_EVERY_MS: u64 = 1000;
+
+/// Whether a key belongs to a table, or would by its prefix if the table were declared.
+pub(super) fn belongs(tables: &Tables, key: &[u8], table: &str) -> bool {
+    let present = &tables.of_key(key).name;
+    let is_in_partition = lc_policy::parent_of(present).is_some() || KeyClass::of(key).is_global();
+    present == table || !is_in_partition && lc_policy::names_table(key, table, false)
+}

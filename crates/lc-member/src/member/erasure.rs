@@ -35,23 +35,6 @@ impl Member {
         self.erasing = keys;
     }
 
-    pub(super) fn check_not_erasing(&self, ops: &[Op]) -> Result<(), Error> {
-        if self.erasing.is_empty() {
-            return Ok(());
-        }
-        let is_allowed =
-            |op: &Op| matches!(op, Op::Delete { .. } | Op::Answered { .. }) || EvictionMarker::is_changed_by(op);
-        let writes = ops.iter().filter(|op| !is_allowed(op));
-        let mut previous = None;
-        match writes.filter_map(Op::key).any(|key| previous.replace(key) != Some(key) && self.erasing.covers(key)) {
-            true => Err(Error::caller(
-                "the key is being erased, and accepts writes again once every node has deleted it; the write was not \
-                 applied, see `lightcone erase status`",
-            )),
-            false => Ok(()),
-        }
-    }
-
     /// One erasure in a table's list. Also works while the node refuses clients.
     pub fn erased_keys(&self, table: &str, id: u64) -> Result<Option<ErasedKeys>, Error> {
         ErasedKeys::find(&View::new(&self.records, 0, 0), table, id)
@@ -209,3 +192,20 @@ impl Member {
 
 /// A page holds the member for a few milliseconds.
 const PAGE_BYTES: usize = 256 << 10;
+
+pub(super) fn check_not_erasing(erasing: &KeyHashes, ops: &[Op]) -> Result<(), Error> {
+    if erasing.is_empty() {
+        return Ok(());
+    }
+    let is_allowed =
+        |op: &Op| matches!(op, Op::Delete { .. } | Op::Answered { .. }) || EvictionMarker::is_changed_by(op);
+    let writes = ops.iter().filter(|op| !is_allowed(op));
+    let mut previous = None;
+    match writes.filter_map(Op::key).any(|key| previous.replace(key) != Some(key) && erasing.covers(key)) {
+        true => Err(Error::caller(
+            "the key is being erased, and accepts writes again once every node has deleted it; the write was not \
+             applied, see `lightcone erase status`",
+        )),
+        false => Ok(()),
+    }
+}

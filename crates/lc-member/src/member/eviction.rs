@@ -163,7 +163,7 @@ impl Removal for Victims {
     fn committed(&self, member: &mut Member) {
         member.counters.keys_expired += self.expired.len() as u64;
         member.passes.eviction.evicted_keys += self.live.len() as u64;
-        member.notify(member.notices().of_evicted(&self.live));
+        member.exchange.notifier.notify(member.exchange.notifier.notices().of_evicted(&self.live));
     }
 
     fn set_running(passes: &mut Passes, is_running: bool) {

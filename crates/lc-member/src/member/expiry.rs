@@ -103,7 +103,8 @@ impl Member {
         lc_store::without_waiting(|| self.records.count_databases(LOOKED_AT_ONCE));
         self.announce_overdue(now_ms);
         let peers = self.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != self.settings.node);
-        let mut settled = self.replicator.ended_everywhere(peers.chain(self.remote_nodes())).unwrap_or_default();
+        let mut settled =
+            self.replicator.ended_everywhere(peers.chain(self.settings.remote_nodes(&self.tables))).unwrap_or_default();
         settled.ended_ms = settled.ended_ms.min(now_ms);
         self.records.ended.settled = settled;
         let (settled_ms, free_bytes) = (self.records.ended.settled.ended_ms, self.upkeep.space.free_bytes);

@@ -37,7 +37,7 @@ use crate::wire::{self, Answer, Ask, Forwarding as Message, Frame};
 use crate::{FrameError, Outgoing};
 use deferred::Deferred;
 use primary::Primary;
-use routes::{Route, Routes};
+use routes::{Route, Routes, relay};
 use sender::Sender;
 use terms::Terms;
 pub use transactions::TransactionCounters;
@@ -122,7 +122,7 @@ impl Member {
     pub(super) fn tick_forwarding(&mut self, now: Time, wall_ms: u64, out: &mut Vec<Outgoing>) {
         self.exchange.forwarding.sender.set_clock(now, self.clocks.right(wall_ms));
         self.exchange.forwarding.primary.large_replies.expire(now);
-        self.introduce(out);
+        self.exchange.forwarding.primary.introduce(&self.tables, &self.replicator, out);
         self.resume_deferred((now, wall_ms), out);
         self.serve_blocked(now, wall_ms, out);
         self.tick_transactions(now, wall_ms, out);
@@ -139,7 +139,7 @@ impl Member {
     ) -> Result<(), FrameError> {
         match message {
             Message::Relay { from, to, keys, frame } if to != self.settings.node => {
-                self.relay(peer, (from, to), keys, frame, out);
+                relay(&self.replicator, peer, (from, to), keys, frame, out);
             }
             Message::Relay { from, frame, .. } => {
                 self.on_relayed((now, wall_ms), Route { node: from, via: Some(peer) }, frame, out)?;
@@ -177,12 +177,14 @@ impl Member {
     fn on_message(&mut self, now: Time, from: Route, message: Message, out: &mut Vec<Outgoing>) {
         let forwarding = &mut self.exchange.forwarding;
         match message {
-            Message::Probe { sent } => self.send_identity(from, Some(sent), out),
+            Message::Probe { sent } => {
+                self.exchange.forwarding.primary.send_identity(&self.settings, &self.tables, from, Some(sent), out)
+            }
             Message::Identity { target, probed } => forwarding.routes.on_identity(now, from, target, probed),
             Message::Available { id } => self.on_available(now, from.node, Ticket(id), out),
             Message::LargeReply { id, bytes } => forwarding.sender.expect_large_reply(Ticket(id), bytes),
             Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
-            Message::Released { version, last } => self.on_released(from.node, version, last),
+            Message::Released { version, last } => self.failover.on_released(from.node, version, last),
             Message::LockQuery { process, number, anchor, is_wounded } => {
                 self.on_lock_query(from.node, (process, number), &anchor, is_wounded);
             }

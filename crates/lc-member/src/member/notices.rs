@@ -55,6 +55,53 @@ impl Keys for After<'_> {
     }
 }
 
+impl Notifier {
+    /// Which changes of keys are told.
+    pub(super) fn notices(&self) -> Notices {
+        self.notices
+    }
+
+    /// The key that an op deletes, if notifications have to say that it had expired. Call before the op is applied.
+    pub(super) fn expired_key(&self, records: &Records, entry: &Entry, op: &Op) -> Option<Bytes> {
+        let Op::Delete { key, .. } = op else { return None };
+        if !self.notices.tell_anything() {
+            return None;
+        }
+        let head = records.get(&head_row(key)).ok().flatten();
+        life_of(head.as_ref()).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms()).then(|| key.clone())
+    }
+
+    /// Like [`Member::expired_key`], for all ops of this node's current write, which has already changed the rows.
+    pub(super) fn expired_before_own(&self, records: &Records, entry: &Entry) -> Vec<Bytes> {
+        if !self.notices.tell_anything() || self.removes_ended {
+            return Vec::new();
+        }
+        let deleted = entry.ops.iter().filter_map(|op| if let Op::Delete { key, .. } = op { Some(key) } else { None });
+        let mut deleted: BTreeMap<Vec<u8>, &Bytes> = deleted.map(|key| (head_row(key), key)).collect();
+        let expired = records.replaced_rows().filter_map(|(row, old)| {
+            deleted.remove(row).filter(|_| life_of(old).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms())).cloned()
+        });
+        expired.collect()
+    }
+
+    /// Counts messages that were dropped for lack of space.
+    pub(super) fn count_dropped(&mut self, messages: usize) {
+        self.dropped += messages as u64;
+    }
+
+    /// Hands notifications to [`Member::take_notices`].
+    pub(super) fn notify(&mut self, messages: Vec<Message>) {
+        for message in messages {
+            if self.bytes > NOTICES_BYTES_MAX {
+                self.dropped += 1;
+                continue;
+            }
+            self.bytes += message.channel.len() + message.payload.len() + MESSAGE_BYTES;
+            self.messages.push(message);
+        }
+    }
+}
+
 impl Member {
     /// Chooses which changes of keys are told.
     pub fn set_notices(&mut self, notices: Notices) {
@@ -62,40 +109,11 @@ impl Member {
         self.records.created = notices.tell_new().then(Vec::new);
     }
 
-    /// Which changes of keys are told.
-    pub(super) fn notices(&self) -> Notices {
-        self.exchange.notifier.notices
-    }
-
     /// Takes the messages about changed keys since the last call, and how many more there would have been.
     pub fn take_notices(&mut self) -> (Vec<Message>, u64) {
         let notifier = &mut self.exchange.notifier;
         notifier.bytes = 0;
         (std::mem::take(&mut notifier.messages), std::mem::take(&mut notifier.dropped))
-    }
-
-    /// The key that an op deletes, if notifications have to say that it had expired. Call before the op is applied.
-    pub(super) fn expired_key(&self, entry: &Entry, op: &Op) -> Option<Bytes> {
-        let Op::Delete { key, .. } = op else { return None };
-        if !self.exchange.notifier.notices.tell_anything() {
-            return None;
-        }
-        let head = self.records.get(&head_row(key)).ok().flatten();
-        life_of(head.as_ref()).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms()).then(|| key.clone())
-    }
-
-    /// Like [`Member::expired_key`], for all ops of this node's current write, which has already changed the rows.
-    pub(super) fn expired_before_own(&self, entry: &Entry) -> Vec<Bytes> {
-        let notifier = &self.exchange.notifier;
-        if !notifier.notices.tell_anything() || notifier.removes_ended {
-            return Vec::new();
-        }
-        let deleted = entry.ops.iter().filter_map(|op| if let Op::Delete { key, .. } = op { Some(key) } else { None });
-        let mut deleted: BTreeMap<Vec<u8>, &Bytes> = deleted.map(|key| (head_row(key), key)).collect();
-        let expired = self.records.replaced_rows().filter_map(|(row, old)| {
-            deleted.remove(row).filter(|_| life_of(old).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms())).cloned()
-        });
-        expired.collect()
     }
 
     /// Notes what is to be told of an entry that has been applied.
@@ -111,25 +129,7 @@ impl Member {
         }
         let after = After { records: &self.records, ended, all_ended: notifier.removes_ended, announced, created };
         let messages = notifier.notices.of_entry(entry, notifier.events.take(), &after);
-        self.notify_after(self.dependency_on_entry(entry), messages);
-    }
-
-    /// Counts messages that were dropped for lack of space.
-    pub(super) fn count_dropped(&mut self, messages: usize) {
-        self.exchange.notifier.dropped += messages as u64;
-    }
-
-    /// Hands notifications to [`Member::take_notices`].
-    pub(super) fn notify(&mut self, messages: Vec<Message>) {
-        let notifier = &mut self.exchange.notifier;
-        for message in messages {
-            if notifier.bytes > NOTICES_BYTES_MAX {
-                notifier.dropped += 1;
-                continue;
-            }
-            notifier.bytes += message.channel.len() + message.payload.len() + MESSAGE_BYTES;
-            notifier.messages.push(message);
-        }
+        self.notify_after(self.commits.dependency_on_entry(&self.tables, entry), messages);
     }
 }
 

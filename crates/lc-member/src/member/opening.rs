@@ -95,7 +95,7 @@ pub(super) fn open(settings: Settings, disk: Arc<dyn Disk>, store: Arc<dyn Store
     };
     begin(&mut member, &recovery.damage, &held);
     member.restore_unguarded(stored);
-    member.read_pinned_rows();
+    member.records.read_pinned_rows(&member.tables);
     Ok(member)
 }
 

@@ -30,6 +30,6 @@ impl Passes {
 impl Member {
     /// Whether this node may write a key of its own accord now, without waiting for a long write.
     pub fn may_write_in_background(&self, key: &[u8]) -> bool {
-        self.executes_writes(key) && !self.is_write_locked(key)
+        self.executes_writes(key) && !self.slices.is_write_locked(key)
     }
 }

@@ -4,41 +4,65 @@ use bytes::Bytes;
 use lc_core::NodeId;
 use lc_crdt::{Entry, Op, forget_row};
 use lc_db::{KeyList, ReadRequirement, Work, held_here};
-use lc_policy::KeyClass;
+use lc_policy::{KeyClass, Tables};
 use lc_repl::Digests;
 
 use super::Member;
-use crate::placement;
 use crate::shares::{LAST_ROW, belongs_in};
+use crate::{Settings, placement};
 
-impl Member {
+impl Settings {
+    /// Whether a peer may be given these keys' records, and this region has them. A region that must not have them any more
+    /// would answer that there are none.
+    pub(super) fn may_have(&self, tables: &Tables, peer: NodeId, keys: &KeyList) -> Result<(), lc_db::Error> {
+        let keys = keys.samples(tables);
+        check_slots(tables, keys.iter().copied())?;
+        held_here(tables, &self.region, &keys)?;
+        held_here(tables, self.region_of(tables, peer), &keys)
+    }
+
+    /// Whether a peer may be given the reply to some work, and this region has the keys that it reads.
+    pub(super) fn may_answer(&self, tables: &Tables, peer: NodeId, work: &Work) -> Result<(), lc_db::Error> {
+        lc_db::may_answer(work, tables, &self.region)?;
+        lc_db::may_answer(work, tables, self.region_of(tables, peer))
+    }
+
+    /// Whether a peer may be asked this: the question alone reveals the keys, and tables may have changed since it was made.
+    pub(super) fn may_be_asked(&self, tables: &Tables, peer: NodeId, requirement: &ReadRequirement) -> bool {
+        match &requirement.quorum {
+            Some(_) => self.may_have(tables, peer, &requirement.keys).is_ok(),
+            None => requirement.work.as_ref().is_some_and(|work| self.may_answer(tables, peer, work).is_ok()),
+        }
+    }
+
     /// Refuses a write if it touches keys that must not be here.
-    pub(super) fn check_residency(&self, ops: &[Op]) -> Result<(), lc_db::Error> {
-        let region = &self.settings.region;
-        let Some(withheld) = self.tables.withheld_from(region).next() else { return Ok(()) };
+    pub(super) fn check_residency(&self, tables: &Tables, ops: &[Op]) -> Result<(), lc_db::Error> {
+        let region = &self.region;
+        let Some(withheld) = tables.withheld_from(region).next() else { return Ok(()) };
         if ops.iter().any(|op| matches!(op, Op::Clear { .. })) {
             // The clear would remove keys that this region cannot see.
             return Err(lc_db::Error::elsewhere(withheld, region));
         }
         let keys: Vec<&[u8]> = ops.iter().filter_map(|op| op.key().map(AsRef::as_ref)).collect();
-        held_here(&self.tables, region, &keys)
+        held_here(tables, region, &keys)
     }
 
-    /// Refuses keys that belong to another shard.
-    pub(super) fn check_slots<'a>(&self, keys: impl Iterator<Item = &'a [u8]>) -> Result<(), lc_db::Error> {
-        let Some(shard) = self.tables.shard() else { return Ok(()) };
-        // The prefix of a database stands for all its keys, and a flush stores its reply beside a key that stands for a table.
-        let is_exempt = |key: &[u8]| {
-            !KeyClass::of(lc_policy::owner_key(key)).is_user_data()
-                || (1..16).any(|it| lc_db::database_prefix(it) == Some(key))
-        };
-        let foreign = keys.filter(|key| !shard.owns(key) && !is_exempt(key)).find_map(lc_policy::slot_of);
-        foreign.map_or(Ok(()), |slot| Err(lc_db::Error::Moved(slot)))
+    /// Whether an entry that came can be applied: nothing was withheld from it that this region should have, and the
+    /// catalogue here is as new as the sender's was.
+    pub(super) fn is_understood(&self, tables: &Tables, entry: &Entry) -> bool {
+        placement::is_understood(entry, tables, &self.region)
     }
 
+    /// An entry without the parts that must not be here, because the tables may have changed since its sender checked; `None`: it has no such parts.
+    pub(super) fn as_held_here(&self, tables: &Tables, entry: &Entry) -> Option<(Entry, Bytes)> {
+        placement::stripped(entry, tables, &self.region)
+    }
+}
+
+impl Member {
     /// Refuses reads of keys that must not be here, or whose table waits for other backups.
     pub(super) fn check_read(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
-        self.check_slots(keys.iter().copied())?;
+        check_slots(&self.tables, keys.iter().copied())?;
         self.check_quorum_read(keys, false)?;
         if self.tables.homes().hides_waiting
             && let Some(key) = keys.iter().find(|key| self.tables.primary(key).is_err_and(|why| why.awaited.is_some()))
@@ -49,40 +73,6 @@ impl Member {
             return Ok(());
         }
         held_here(&self.tables, &self.settings.region, keys)
-    }
-
-    /// Whether an entry that came can be applied: nothing was withheld from it that this region should have, and the
-    /// catalogue here is as new as the sender's was.
-    pub(super) fn is_understood(&self, entry: &Entry) -> bool {
-        placement::is_understood(entry, &self.tables, &self.settings.region)
-    }
-
-    /// An entry without the parts that must not be here, because the tables may have changed since its sender checked; `None`: it has no such parts.
-    pub(super) fn as_held_here(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
-        placement::stripped(entry, &self.tables, &self.settings.region)
-    }
-
-    /// Whether a peer may be given these keys' records, and this region has them. A region that must not have them any more
-    /// would answer that there are none.
-    pub(super) fn may_have(&self, peer: NodeId, keys: &KeyList) -> Result<(), lc_db::Error> {
-        let keys = keys.samples(&self.tables);
-        self.check_slots(keys.iter().copied())?;
-        held_here(&self.tables, &self.settings.region, &keys)?;
-        held_here(&self.tables, self.region_of(peer), &keys)
-    }
-
-    /// Whether a peer may be given the reply to some work, and this region has the keys that it reads.
-    pub(super) fn may_answer(&self, peer: NodeId, work: &Work) -> Result<(), lc_db::Error> {
-        lc_db::may_answer(work, &self.tables, &self.settings.region)?;
-        lc_db::may_answer(work, &self.tables, self.region_of(peer))
-    }
-
-    /// Whether a peer may be asked this: the question alone reveals the keys, and tables may have changed since it was made.
-    pub(super) fn may_be_asked(&self, peer: NodeId, requirement: &ReadRequirement) -> bool {
-        match &requirement.quorum {
-            Some(_) => self.may_have(peer, &requirement.keys).is_ok(),
-            None => requirement.work.as_ref().is_some_and(|work| self.may_answer(peer, work).is_ok()),
-        }
     }
 
     /// Whether the digest does not match the applied vector for the moment, after a bulk removal or a split, or during
@@ -111,7 +101,7 @@ impl Member {
             let placement = if is_uniform { 0 } else { self.tables.placement_version() };
             return Digests { placement, ..Digests::of_all(all.0) };
         }
-        let peers = self.settings.peers.iter().map(|peer| peer.node).chain(self.remote_nodes());
+        let peers = self.settings.peers.iter().map(|peer| peer.node).chain(self.settings.remote_nodes(&self.tables));
         Digests {
             shared: None,
             apart: peers.map(|node| (node, shares.with(all, self.region_of(node)))).collect(),
@@ -130,7 +120,10 @@ impl Member {
             cost < ROWS_AT_ONCE
         };
         let (scanned, fetches) = lc_store::without_waiting(|| self.records.scan_briefly(&from, LAST_ROW, &mut take));
-        if !fetches.is_empty() || scanned.is_err() && self.met_corruption() || self.records.is_removal_cold(&rows) {
+        if !fetches.is_empty()
+            || scanned.is_err() && self.upkeep.disk_repair.met_corruption(&self.records)
+            || self.records.is_removal_cold(&rows)
+        {
             return;
         }
         let after_last = rows.last().filter(|_| cost >= ROWS_AT_ONCE).map(|(last, _)| [last.as_ref(), &[0]].concat());
@@ -162,3 +155,15 @@ impl Member {
 
 /// Rows that are walked over in one tick.
 const ROWS_AT_ONCE: u64 = 1000;
+
+/// Refuses keys that belong to another shard.
+pub(super) fn check_slots<'a>(tables: &Tables, keys: impl Iterator<Item = &'a [u8]>) -> Result<(), lc_db::Error> {
+    let Some(shard) = tables.shard() else { return Ok(()) };
+    // The prefix of a database stands for all its keys, and a flush stores its reply beside a key that stands for a table.
+    let is_exempt = |key: &[u8]| {
+        !KeyClass::of(lc_policy::owner_key(key)).is_user_data()
+            || (1..16).any(|it| lc_db::database_prefix(it) == Some(key))
+    };
+    let foreign = keys.filter(|key| !shard.owns(key) && !is_exempt(key)).find_map(lc_policy::slot_of);
+    foreign.map_or(Ok(()), |slot| Err(lc_db::Error::Moved(slot)))
+}

@@ -21,7 +21,7 @@ use lc_policy::{SlotSet, Tables, Writers, record_key};
 use lc_repl::Time;
 
 use super::Member;
-use crate::{Label, Outgoing};
+use crate::{Label, Outgoing, Settings};
 pub use envelope::Envelope;
 use envelope::Stage;
 
@@ -136,13 +136,11 @@ impl Recipient {
 
     /// The recipient, as a member of its shard knows it. That member stands in for a primary that it cannot name: the
     /// table may have lost its home, or have another rule than in the sender's shard.
-    pub(crate) fn node(&self, member: &Member) -> NodeId {
+    pub(crate) fn node(&self, settings: &Settings, tables: &Tables) -> NodeId {
         match self {
             Recipient::Node { node, .. } => *node,
-            Recipient::Nearby { .. } => member.settings.node,
-            Recipient::Primary { table, home, .. } => {
-                selected_primary(&member.tables, table, home).unwrap_or(member.settings.node)
-            }
+            Recipient::Nearby { .. } => settings.node,
+            Recipient::Primary { table, home, .. } => selected_primary(tables, table, home).unwrap_or(settings.node),
         }
     }
 }
@@ -165,11 +163,6 @@ impl From<Sender> for Recipient {
 /// Replaces the hints about the other shards.
 pub fn set_hints(member: &mut Member, hints: BTreeMap<u16, Hint>) {
     member.exchange.mailbox.hints = hints;
-}
-
-/// The format level of another shard, if one of its nodes responds.
-pub(super) fn level_of(member: &Member, shard: u16) -> Option<Level> {
-    member.exchange.mailbox.hints.get(&shard)?.level
 }
 
 /// The shard that owns a slot. It is a hint unless it is this member's shard.
@@ -222,7 +215,9 @@ pub(super) fn on_frame(member: &mut Member, (now, wall_ms): (Time, u64), envelop
 fn route(member: &Member, now: Time, mut envelope: Envelope, out: &mut Vec<Outgoing>) -> Option<Envelope> {
     let here = member.tables.shard().filter(|_| member.tables.level() >= Level::LIFECYCLE)?.number;
     let (source, target) = (envelope.from.shard, envelope.message.to.shard());
-    let is_live = |node: NodeId| member.replicator.is_up(node) && member.is_heard(now, node);
+    let is_live = |node: NodeId| {
+        member.replicator.is_up(node) && member.failover.is_heard(&member.settings, &member.tables, now, node)
+    };
     let hint = member.exchange.mailbox.hints.get(&target);
     let is_for_primary = matches!(envelope.message.to, Recipient::Primary { .. });
     let is_misdirected = is_for_primary && here == target && here != source && is_in_minority(member, now);
@@ -230,13 +225,15 @@ fn route(member: &Member, now: Time, mut envelope: Envelope, out: &mut Vec<Outgo
         Stage::Last => return (here == target).then_some(envelope),
         Stage::Direct if is_misdirected => (Stage::Returned, Some(NEIGHBOUR)),
         Stage::Detour if is_misdirected => return None,
-        Stage::Direct | Stage::Detour if here == target => match envelope.message.to.node(member) {
-            node if node == member.settings.node => return Some(envelope),
-            node if is_live(node) => (Stage::Last, Some(node)),
-            _ if envelope.stage == Stage::Detour => return None,
-            _ if here == source => (Stage::Detour, None),
-            _ => (Stage::Returned, Some(NEIGHBOUR)),
-        },
+        Stage::Direct | Stage::Detour if here == target => {
+            match envelope.message.to.node(&member.settings, &member.tables) {
+                node if node == member.settings.node => return Some(envelope),
+                node if is_live(node) => (Stage::Last, Some(node)),
+                _ if envelope.stage == Stage::Detour => return None,
+                _ if here == source => (Stage::Detour, None),
+                _ => (Stage::Returned, Some(NEIGHBOUR)),
+            }
+        }
         _ if here != source => return None,
         Stage::Direct | Stage::Detour if hint.is_some_and(|hint| hint.is_nearby) => (envelope.stage, Some(NEIGHBOUR)),
         Stage::Direct | Stage::Returned => (Stage::Detour, None),
@@ -265,6 +262,11 @@ impl Mailbox {
             *bytes += message.body.len() + OVERHEAD_BYTES;
             queue.push_back(Received { from, version, hlc, body: message.body });
         }
+    }
+
+    /// The format level of another shard, if one of its nodes responds.
+    pub(super) fn level_of(&self, shard: u16) -> Option<Level> {
+        self.hints.get(&shard)?.level
     }
 }
 

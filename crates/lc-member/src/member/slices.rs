@@ -25,10 +25,13 @@ pub(crate) mod writes;
 
 use bytes::Bytes;
 use lc_crdt::Op;
-use lc_policy::{KeyClass, Primary};
+use lc_policy::{KeyClass, Primary, Tables};
 use parking_lot::Mutex;
 
 use super::Member;
+use super::split::is_at_cut;
+use super::storage::records::Records;
+use crate::Settings;
 use backlog::Backlog;
 pub(super) use backlog_limits::Delayed;
 use backlog_limits::Delays;
@@ -78,22 +81,65 @@ pub(super) struct Slices {
     unlocks_taken: u64,
 }
 
+impl Slices {
+    /// Makes the commands that wait for a locked key run again.
+    pub(super) fn note_unlock(&mut self) {
+        self.unlocks += 1;
+    }
+
+    /// Changes whenever keys are unlocked.
+    pub(super) fn unlock_count(&self) -> u64 {
+        self.unlocks
+    }
+
+    /// Refuses a local write of keys that another long write than `own` has locked. Otherwise the long writes learn
+    /// that their snapshots of these keys are outdated.
+    pub(super) fn check_write_locks(&self, own: Option<u64>, ops: &[Op]) -> Result<(), lc_db::Error> {
+        match self.locking == 0 || self.locks.admit(own, ops) {
+            true => Ok(()),
+            false => Err(lc_crdt::RowError::Locked.into()),
+        }
+    }
+
+    /// Makes long writes repeat if another node's entry changes their keys although this node is the primary, as a
+    /// transaction over several primaries does.
+    pub(super) fn overtake_long_writes(&self, settings: &Settings, tables: &Tables, ops: &[Op]) {
+        if self.locking == 0 {
+            return;
+        }
+        let is_mine = |key: &&Bytes| {
+            KeyClass::of(key).is_user_data()
+                && matches!(tables.primary(key), Ok(Primary::Node(node, _)) if node == settings.node)
+        };
+        let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
+        keys.filter(is_mine).for_each(|key| self.locks.overtake(key));
+    }
+
+    /// Whether a long write has locked this key against local writes.
+    pub(super) fn is_write_locked(&self, key: &[u8]) -> bool {
+        self.locking > 0 && self.locks.is_locked(key)
+    }
+}
+
+impl Records {
+    /// Whether any of these keys cannot be read until a long write or a large entry has been applied.
+    pub(super) fn are_locked<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
+        let locked = &self.locked;
+        !locked.is_empty() && keys.iter().any(|key| locked.has_any(key_set::Keys::One(key.as_ref())))
+    }
+}
+
 impl Member {
     /// Whether keys were unlocked since the last call. Commands that have met a locked key should run again then.
     pub fn take_unlocked(&mut self) -> bool {
         std::mem::replace(&mut self.slices.unlocks_taken, self.slices.unlocks) != self.slices.unlocks
     }
 
-    /// Makes the commands that wait for a locked key run again.
-    pub(super) fn note_unlock(&mut self) {
-        self.slices.unlocks += 1;
-    }
-
     /// Whether any key is locked, or may become locked.
     pub fn has_locked_keys(&self) -> bool {
         self.slices.running > 0
             || !self.records.locked.is_empty()
-            || self.is_at_cut()
+            || is_at_cut(&self.tables, &self.replicator)
             || self.tables.slot_moves().frozen().is_some()
     }
 
@@ -111,48 +157,9 @@ impl Member {
             || self.outlines.has_request()
     }
 
-    /// Changes whenever keys are unlocked.
-    pub(super) fn unlock_count(&self) -> u64 {
-        self.slices.unlocks
-    }
-
     /// Makes the requests that wait for locked keys or for a bucket run again.
     pub(super) fn wake_parked_requests(&mut self) {
-        self.slices.unlocks += u64::from(self.has_long_requests());
-    }
-
-    /// Refuses a local write of keys that another long write than `own` has locked. Otherwise the long writes learn
-    /// that their snapshots of these keys are outdated.
-    pub(super) fn check_write_locks(&self, own: Option<u64>, ops: &[Op]) -> Result<(), lc_db::Error> {
-        match self.slices.locking == 0 || self.slices.locks.admit(own, ops) {
-            true => Ok(()),
-            false => Err(lc_crdt::RowError::Locked.into()),
-        }
-    }
-
-    /// Makes long writes repeat if another node's entry changes their keys although this node is the primary, as a
-    /// transaction over several primaries does.
-    pub(super) fn overtake_long_writes(&self, ops: &[Op]) {
-        if self.slices.locking == 0 {
-            return;
-        }
-        let is_mine = |key: &&Bytes| {
-            KeyClass::of(key).is_user_data()
-                && matches!(self.tables.primary(key), Ok(Primary::Node(node, _)) if node == self.settings.node)
-        };
-        let keys = key_set::first_of_each_key(ops).filter_map(Op::key);
-        keys.filter(is_mine).for_each(|key| self.slices.locks.overtake(key));
-    }
-
-    /// Whether a long write has locked this key against local writes.
-    pub(super) fn is_write_locked(&self, key: &[u8]) -> bool {
-        self.slices.locking > 0 && self.slices.locks.is_locked(key)
-    }
-
-    /// Whether any of these keys cannot be read until a long write or a large entry has been applied.
-    pub(super) fn are_locked<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
-        let locked = &self.records.locked;
-        !locked.is_empty() && keys.iter().any(|key| locked.has_any(key_set::Keys::One(key.as_ref())))
+        self.slices.unlocks += u64::from(self.exchange.forwarding.has_long_requests());
     }
 
     /// Call with each tick, after the expiry watermark is set.

@@ -16,11 +16,12 @@ use lc_db::{Error, Reply};
 use lc_policy::{
     LastEntries, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves, SlotSet, Tables, sql_database, sql_table,
 };
-use lc_repl::Time;
+use lc_repl::{Replicator, Time};
 
 use super::shard_messages::{self, Recipient, Sender, Topic};
+use super::slices::batches::Received;
 use super::{Member, forwarding};
-use crate::{Outgoing, Write};
+use crate::{Outgoing, Settings, Write};
 pub(crate) use changed_keys::ChangedKeys;
 use deletion::Deletion;
 use export::Export;
@@ -99,7 +100,7 @@ fn has_completed(member: &Member, running: &SlotMove) -> bool {
                 && !member.exchange.forwarding.has_frozen_writes_in_doubt(&member.tables)
                 && is_drained()
         }
-        MovePhase::Committed => running.is_source || has_applied(member, &running.imports),
+        MovePhase::Committed => running.is_source || has_applied(&member.replicator, &running.imports),
         MovePhase::Deleting => mover.deletion.is_complete(member),
         MovePhase::Offering | MovePhase::Importing | MovePhase::InDoubt | MovePhase::Retaining | MovePhase::Ended => {
             false
@@ -107,13 +108,13 @@ fn has_completed(member: &Member, running: &SlotMove) -> bool {
     }
 }
 
-fn has_applied(member: &Member, entries: &LastEntries) -> bool {
-    entries.iter().all(|(replica, seq)| member.replicator.applied().get(ReplicaId(*replica)) >= *seq)
+fn has_applied(replicator: &Replicator<Received>, entries: &LastEntries) -> bool {
+    entries.iter().all(|(replica, seq)| replicator.applied().get(ReplicaId(*replica)) >= *seq)
 }
 
 /// A large entry counts as applied before all its rows are written.
 fn has_rows_of(member: &Member, entries: &LastEntries) -> bool {
-    has_applied(member, entries) && !member.has_backlog() && member.has_exact_rows()
+    has_applied(&member.replicator, entries) && !member.has_backlog() && member.has_exact_rows()
 }
 
 /// Makes a command wait if it has a key in the `held` slots, and refuses it on a node that has joined the target and
@@ -126,7 +127,7 @@ pub(super) fn check_keys<'a>(
 ) -> Result<(), Error> {
     let moves = member.tables.slot_moves();
     let Some(running) = &moves.running else { return Ok(()) };
-    let lacks_imports = !running.is_source && !has_applied(member, &running.imports);
+    let lacks_imports = !running.is_source && !has_applied(&member.replicator, &running.imports);
     match (lacks_imports || held(moves).is_some()) && keys.any(|key| running.has(key)) {
         false => Ok(()),
         true if lacks_imports || member.passes.mover.is_overdue => Err(Error::Unavailable(MOVING.to_owned())),
@@ -145,15 +146,15 @@ pub(super) fn check_ops(member: &Member, ops: &[Op]) -> Result<(), Error> {
 }
 
 /// A move's own entries need no primary, because they change only keys that this shard does not serve.
-pub(super) fn check_marked_ops(member: &Member, ops: &[Op]) -> Result<(), Error> {
+pub(super) fn check_marked_ops(settings: &Settings, tables: &Tables, ops: &[Op]) -> Result<(), Error> {
     // An erasure does not wait for the source to delete its copy.
     let only_deletes = || ops.iter().all(|op| matches!(op, Op::Anchor { .. } | Op::Delete { .. }));
     let may_change = |it: &&SlotMove| {
         matches!(it.phase, MovePhase::Importing | MovePhase::Deleting) || it.has_second_copy() && only_deletes()
     };
-    let running = member.tables.slot_moves().running.as_ref().filter(may_change);
+    let running = tables.slot_moves().running.as_ref().filter(may_change);
     match running.is_some_and(|it| ops.iter().filter_map(Op::key).all(|key| it.has(key))) {
-        true => member.check_residency(ops),
+        true => settings.check_residency(tables, ops),
         false => Err(Error::Unavailable("the key is not in a moving slot".to_owned())),
     }
 }
@@ -216,7 +217,7 @@ pub(super) fn tick(member: &mut Member, (now, wall_ms): (Time, u64), out: &mut V
         deletion::step(member, wall_ms, running);
     }
     if let Some(why) = failure.filter(|_| member.passes.mover.failure.is_none()) {
-        member.passes.mover.failure = Some(format!("{}: {why}", name_of(member)));
+        member.passes.mover.failure = Some(format!("{}: {why}", name_of(&member.settings, &member.tables)));
     }
 }
 
@@ -307,8 +308,8 @@ pub fn why_incomplete(member: &Member) -> Option<String> {
     Some(format!("node {} in {} is unreachable", down.node.0, down.region))
 }
 
-fn name_of(member: &Member) -> String {
-    format!("node {} of shard {}", member.settings.node.0, member.tables.shard().map_or(0, |shard| shard.number))
+fn name_of(settings: &Settings, tables: &Tables) -> String {
+    format!("node {} of shard {}", settings.node.0, tables.shard().map_or(0, |shard| shard.number))
 }
 
 /// The error of a command that has waited in vain.

@@ -6,8 +6,10 @@ use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_crdt::{Entry, Op, RowError};
 use lc_policy::{Read, SlotMoves, SlotSet, Tables, slot_of};
+use lc_repl::Replicator;
 
 use super::Member;
+use super::slices::batches::Received;
 use super::storage::records::Records;
 
 /// The progress of the removal of foreign rows.
@@ -83,35 +85,12 @@ impl Member {
         self.foreign_rows.removed_for < self.tables.splits().last_version
     }
 
-    pub(crate) fn is_paused(&self) -> bool {
-        self.tables.splits().pause.is_some()
-    }
-
-    /// Whether this node may have confirmed, so that other nodes may have completed the split already.
-    pub(super) fn is_at_cut(&self) -> bool {
-        self.split_cut().is_some_and(|cut| self.replicator.applied().covers_all(cut))
-    }
-
-    fn split_cut(&self) -> Option<&VersionVector> {
-        self.tables.splits().pause.as_ref()?.cut.as_ref()
-    }
-
-    /// Whether an entry was written after the split. This node could pass it on to the other half.
-    pub(super) fn is_beyond_cut(&self, dot: Dot) -> bool {
-        self.split_cut().is_some_and(|cut| !cut.covers(dot))
-    }
-
-    /// Refuses every write during the pause. Clients' writes then wait as for a primary that is changing.
-    pub(super) fn check_not_paused(&self) -> Result<(), lc_db::Error> {
-        if self.is_paused() { Err(paused()) } else { Ok(()) }
-    }
-
     /// Makes quorum reads wait, because the regions that they count may belong to another shard by now. All reads of
     /// slots that may have moved wait too.
     pub(super) fn check_quorum_read(&self, keys: &[&[u8]], is_merged: bool) -> Result<(), lc_db::Error> {
         super::slot_moves::check_keys(self, SlotMoves::uncertain, keys.iter().copied())?;
         let has_quorum = |key: &&[u8]| matches!(self.tables.of_key(key).policy.read, Read::Quorum(_));
-        let waits = self.is_at_cut() && (is_merged || keys.iter().any(has_quorum));
+        let waits = is_at_cut(&self.tables, &self.replicator) && (is_merged || keys.iter().any(has_quorum));
         if waits { Err(RowError::Locked.into()) } else { Ok(()) }
     }
 
@@ -143,43 +122,14 @@ impl Member {
             self.records.table.put(Bytes::from_static(SPLIT_ROW), Some(version));
         }
     }
-
-    /// An entry without its ops on other shards' keys; `None` if it has none. A node that joins after a split may get
-    /// entries from before it.
-    pub(super) fn without_foreign_ops(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
-        if self.tables.splits().last_version == 0 {
-            return None;
-        }
-        // Once slots have moved, the present ones no longer tell what a split has given away.
-        let closed = self.tables.slot_moves().splits.values();
-        let closed = closed.filter(|(entries, _)| entries.get(&entry.dot.replica.0) >= Some(&entry.dot.seq));
-        let kept = closed.map(|(_, slots)| slots).chain(self.tables.half().map(|half| &half.slots));
-        let owns =
-            |key: &[u8]| kept.clone().all(|slots: &SlotSet| slot_of(key).is_none_or(|slot| slots.contains(slot)));
-        let is_own = |op: &Op| match op {
-            Op::Clear { resets } => resets.iter().all(|reset| owns(&reset.at.key)),
-            op => op.key().is_none_or(|key| owns(key)),
-        };
-        if entry.ops.iter().all(is_own) {
-            return None;
-        }
-        let mut entry = entry.clone();
-        for op in &mut entry.ops {
-            if let Op::Clear { resets } = op {
-                resets.retain(|reset| owns(&reset.at.key));
-            }
-        }
-        entry.ops.retain(is_own);
-        Some(crate::placement::encoded(entry))
-    }
 }
 
 /// Runs blocked commands again at either end of a pause: a primary returns forwarded ones to their senders, and those
 /// of another shard's keys are redirected.
 pub(super) fn rerun_waiting_commands(member: &mut Member) {
     member.exchange.waiters.call_all();
-    member.call_waiters();
-    member.note_unlock();
+    member.exchange.call_waiters();
+    member.slices.note_unlock();
 }
 
 /// The error of a write that has waited for the end of the pause in vain.
@@ -191,3 +141,54 @@ pub(super) fn paused() -> lc_db::Error {
 }
 
 const SPLIT_ROW: &[u8] = b"m\0split";
+
+pub(crate) fn is_paused(tables: &Tables) -> bool {
+    tables.splits().pause.is_some()
+}
+
+fn split_cut(tables: &Tables) -> Option<&VersionVector> {
+    tables.splits().pause.as_ref()?.cut.as_ref()
+}
+
+/// Whether this node may have confirmed, so that other nodes may have completed the split already.
+pub(super) fn is_at_cut(tables: &Tables, replicator: &Replicator<Received>) -> bool {
+    split_cut(tables).is_some_and(|cut| replicator.applied().covers_all(cut))
+}
+
+/// Whether an entry was written after the split. This node could pass it on to the other half.
+pub(super) fn is_beyond_cut(tables: &Tables, dot: Dot) -> bool {
+    split_cut(tables).is_some_and(|cut| !cut.covers(dot))
+}
+
+/// Refuses every write during the pause. Clients' writes then wait as for a primary that is changing.
+pub(super) fn check_not_paused(tables: &Tables) -> Result<(), lc_db::Error> {
+    if is_paused(tables) { Err(paused()) } else { Ok(()) }
+}
+
+/// An entry without its ops on other shards' keys; `None` if it has none. A node that joins after a split may get
+/// entries from before it.
+pub(super) fn without_foreign_ops(tables: &Tables, entry: &Entry) -> Option<(Entry, Bytes)> {
+    if tables.splits().last_version == 0 {
+        return None;
+    }
+    // Once slots have moved, the present ones no longer tell what a split has given away.
+    let closed = tables.slot_moves().splits.values();
+    let closed = closed.filter(|(entries, _)| entries.get(&entry.dot.replica.0) >= Some(&entry.dot.seq));
+    let kept = closed.map(|(_, slots)| slots).chain(tables.half().map(|half| &half.slots));
+    let owns = |key: &[u8]| kept.clone().all(|slots: &SlotSet| slot_of(key).is_none_or(|slot| slots.contains(slot)));
+    let is_own = |op: &Op| match op {
+        Op::Clear { resets } => resets.iter().all(|reset| owns(&reset.at.key)),
+        op => op.key().is_none_or(|key| owns(key)),
+    };
+    if entry.ops.iter().all(is_own) {
+        return None;
+    }
+    let mut entry = entry.clone();
+    for op in &mut entry.ops {
+        if let Op::Clear { resets } = op {
+            resets.retain(|reset| owns(&reset.at.key));
+        }
+    }
+    entry.ops.retain(is_own);
+    Some(crate::placement::encoded(entry))
+}

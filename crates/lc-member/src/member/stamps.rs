@@ -9,6 +9,7 @@ use lc_crdt::{Address, Cell, Head, Kind, RowKind, Rows, element_of, element_pref
 use lc_db::Reply;
 
 use super::Member;
+use super::conflicts::belongs;
 use crate::{Error, Write, Written};
 
 /// A value that wins by a stamp that lies ahead.
@@ -49,7 +50,7 @@ impl Member {
                 return false;
             }
             looked += 1 + lc_crdt::size_cost(bytes) as usize;
-            let key = key_of_row(row).filter(|key| table.is_none_or(|table| self.belongs(key, table)));
+            let key = key_of_row(row).filter(|key| table.is_none_or(|table| belongs(&self.tables, key, table)));
             if key.is_some() {
                 outcome =
                     winner_of(row, bytes).map(|winner| page.found.extend(winner.filter(|found| found.hlc > than)));

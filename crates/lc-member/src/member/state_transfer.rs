@@ -22,6 +22,7 @@ use lc_repl::ranges::{CatchUpSettings, MerkleTree, Mode, RangeAnswer, RangeMessa
 use lc_repl::{Input, JournalState, Lacks, Replicator, Time};
 
 use super::slices::batches::Received;
+use super::split::is_paused;
 use super::storage::disk_repair::is_fetching_missing;
 use super::storage::records::{ADOPTED_ROW, Records};
 use super::{Member, Outgoing};
@@ -29,7 +30,7 @@ use crate::log::sends_after;
 use crate::placement::Alone;
 use crate::settings::{Peer, Settings};
 use crate::wire;
-use departed::Departed;
+use departed::{Departed, is_everybody_there};
 use newcomer::Newcomer;
 use ranges::{Do, Here, Purpose, Ranges};
 use repair::Repairs;
@@ -221,6 +222,39 @@ impl StateTransfer {
         let mixed = (mixed ^ (mixed >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
         (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb)
     }
+
+    /// Refuses writes while merged records are not durable yet.
+    pub(super) fn check_merges_durable(&self) -> Result<(), lc_db::Error> {
+        if self.waiting.is_empty() || !self.is_merging() {
+            return Ok(());
+        }
+        Err(lc_db::Error::Unavailable(
+            "this region was disconnected for a long time and is merging its records with another region's; retry shortly"
+                .to_owned(),
+        ))
+    }
+}
+
+impl Records {
+    /// Whether the records of these keys were rolled back after a failover, and have not been fetched from another region yet.
+    fn are_rolled_back<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
+        self.rolled_back && keys.iter().any(|key| self.missing.has(key.as_ref()))
+    }
+}
+
+impl Settings {
+    /// The given peers that store every table that this region receives, in the same order. If there are none, no
+    /// region can supply all records.
+    pub(super) fn holders_of_all(&self, tables: &Tables, peers: &[NodeId]) -> Vec<NodeId> {
+        let here = &self.region;
+        peers.iter().copied().filter(|&node| tables.can_refill(self.region_of(tables, node), here)).collect()
+    }
+
+    /// Whether no other region, reachable or not, stores every table that this region receives.
+    pub(super) fn has_something_alone(&self, tables: &Tables) -> bool {
+        let peers: Vec<NodeId> = self.peers.iter().map(|peer| peer.node).collect();
+        !peers.is_empty() && self.holders_of_all(tables, &peers).is_empty()
+    }
 }
 
 impl Member {
@@ -270,21 +304,16 @@ impl Member {
 
     /// The version vector of the rows of these keys, if it is the same for all of them. Quorum reads need it to join rows.
     pub(super) fn covered_of<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<VersionVector> {
-        if self.are_rolled_back(keys) || self.are_locked(keys) {
+        if self.records.are_rolled_back(keys) || self.records.are_locked(keys) {
             return None;
         }
         let applied = self.state_transfer.standing(self.replicator.applied());
         self.state_transfer.ranges.even_over(keys, &applied)
     }
 
-    /// Whether the records of these keys were rolled back after a failover, and have not been fetched from another region yet.
-    fn are_rolled_back<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
-        self.records.rolled_back && keys.iter().any(|key| self.records.missing.has(key.as_ref()))
-    }
-
     /// How far the rows of these keys are ahead of the applied vector; `None`: they are not.
     pub(crate) fn beyond<K: AsRef<[u8]>>(&self, keys: &[K]) -> Option<Beyond> {
-        if !self.state_transfer.ranges.is_uneven() && !self.are_rolled_back(keys) {
+        if !self.state_transfer.ranges.is_uneven() && !self.records.are_rolled_back(keys) {
             return None;
         }
         match self.covered_of(keys) {
@@ -306,17 +335,6 @@ impl Member {
     /// The vector of everything that a reader here may have seen.
     pub(super) fn shown(&self) -> VersionVector {
         self.state_transfer.ranges.seen(&self.state_transfer.standing(self.replicator.applied()))
-    }
-
-    /// Refuses writes while merged records are not durable yet.
-    pub(super) fn check_merges_durable(&self) -> Result<(), lc_db::Error> {
-        if self.state_transfer.waiting.is_empty() || !self.state_transfer.is_merging() {
-            return Ok(());
-        }
-        Err(lc_db::Error::Unavailable(
-            "this region was disconnected for a long time and is merging its records with another region's; retry shortly"
-                .to_owned(),
-        ))
     }
 
     /// Reports to peers where this journal's entries begin, and whether they should send any.
@@ -345,7 +363,7 @@ impl Member {
             return;
         }
         if let RangeMessage::Answer { answer: RangeAnswer::Rows(rows), .. } = &message
-            && self.note_unguarded_writes(rows.uncommitted.clone()).is_err()
+            && self.commits.note_unguarded_writes(rows.uncommitted.clone()).is_err()
         {
             return self.carry_out(vec![Do::Refuse { from }], Ok(()), out);
         }
@@ -366,7 +384,7 @@ impl Member {
         (ranges.is_installing() || !postponed.is_empty() && !self.records.is_remote)
             && !self.broken
             && !self.has_backlog()
-            && !self.is_rebuilding()
+            && !self.upkeep.disk_repair.is_rebuilding()
             && !self.must_peers_wait_for_flush()
     }
 
@@ -427,7 +445,7 @@ impl Member {
     /// Advances state transfer by a tick: flushed records take effect, gaps are detected, and requests are sent and answered.
     pub(super) fn fill(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.after_flush(now, out);
-        if self.is_rebuilding() && self.state_transfer.ranges.progress().is_some() {
+        if self.upkeep.disk_repair.is_rebuilding() && self.state_transfer.ranges.progress().is_some() {
             self.state_transfer.ranges.interrupted(&self.records);
         }
         if self.state_transfer.looked_at.is_none_or(|at| now.saturating_sub(at) >= LOOK_EVERY || now < at) {
@@ -474,7 +492,8 @@ impl Member {
             self.exchange.answers.placements_changed();
         }
         if self.state_transfer.ranges.set_placement(&self.records, version) == Some(Purpose::Fill(Bytes::new())) {
-            self.end_repair(Err("a placement changed during the repair; start the repair again".to_owned()));
+            self.state_transfer
+                .end_repair(Err("a placement changed during the repair; start the repair again".to_owned()));
         }
     }
 
@@ -506,7 +525,7 @@ impl Member {
     /// node's identity and clock must be trusted and the disk must have space. Otherwise the cell waits, because no
     /// client will retry it.
     fn may_settle(&self) -> bool {
-        let fits = self.has_space_for_pending(limits::ENTRY_BYTES_MAX);
+        let fits = self.write_path.has_space_for_pending(&self.settings, limits::ENTRY_BYTES_MAX);
         fits && self.records.missing.is_empty()
             && !self.has_locked_keys()
             && self.health.executes_writes().is_ok()
@@ -515,7 +534,7 @@ impl Member {
 
     /// Rewrites one merged cell whose rows do not show which increments were reset. Handles one cell per tick.
     fn settle_doubtful(&mut self) {
-        if self.is_paused() {
+        if is_paused(&self.tables) {
             return;
         }
         let standing = self.state_transfer.standing(self.replicator.applied());
@@ -538,19 +557,21 @@ impl Member {
     }
 
     fn look_for_gaps(&mut self, now: Time) {
-        let busy = !self.state_transfer.waiting.is_empty() || !self.health.may_be_filled() || self.is_rebuilding();
-        if busy || self.looks_for_neighbour(now) {
+        let busy = !self.state_transfer.waiting.is_empty()
+            || !self.health.may_be_filled()
+            || self.upkeep.disk_repair.is_rebuilding();
+        if busy || self.state_transfer.looks_for_neighbour(&self.settings, &self.replicator, now) {
             return;
         }
         self.close_departed(now);
         let lacks = self.replicator.lacks();
-        let mut sources = self.holders_of_all(&lacks.sources);
+        let mut sources = self.settings.holders_of_all(&self.tables, &lacks.sources);
         if lacks.stranded && sources.is_empty() {
             sources = self.holders_of_the_rest(&lacks.sources);
-            if let Some(dot) =
-                self.first_unaccepted_loss().filter(|_| self.has_something_alone() && self.is_everybody_there())
-            {
-                self.report_lost_write(dot);
+            if let Some(dot) = self.first_unaccepted_loss().filter(|_| {
+                self.settings.has_something_alone(&self.tables) && is_everybody_there(&self.settings, &self.replicator)
+            }) {
+                self.health.report_lost_write(&self.settings, &self.tables, dot);
             }
         }
         let waits = lacks.stranded || !self.records.missing.is_empty();
@@ -566,7 +587,11 @@ impl Member {
                 // A peer that has none of the missing entries may still have records that a crash lost here. Otherwise
                 // it is skipped: the transfer would bring nothing, and the next one would choose the same peer.
                 let all = sources.is_empty() || self.state_transfer.ranges.is_torn();
-                let mut others = if all { self.holders_of_all(&self.replicator.sources()) } else { Vec::new() };
+                let mut others = if all {
+                    self.settings.holders_of_all(&self.tables, &self.replicator.sources())
+                } else {
+                    Vec::new()
+                };
                 if all && others.is_empty() {
                     others = self.holders_of_the_rest(&self.replicator.sources());
                 }
@@ -582,10 +607,10 @@ impl Member {
             return;
         }
         if self.state_transfer.ranges.unfinished() {
-            let sources = self.holders_of_all(&self.replicator.sources());
+            let sources = self.settings.holders_of_all(&self.tables, &self.replicator.sources());
             if !sources.is_empty() {
                 self.begin_filling(now, Purpose::CatchUp, sources);
-            } else if !lacks.stranded && self.has_something_alone() {
+            } else if !lacks.stranded && self.settings.has_something_alone(&self.tables) {
                 let applied = self.replicator.applied().clone();
                 self.leave_to_journal(&applied);
             } else if is_far_behind {
@@ -649,19 +674,15 @@ impl Member {
         }
     }
 
-    /// The given peers that store every table that this region receives, in the same order. If there are none, no
-    /// region can supply all records.
-    pub(super) fn holders_of_all(&self, peers: &[NodeId]) -> Vec<NodeId> {
-        let here = &self.settings.region;
-        peers.iter().copied().filter(|&node| self.tables.can_refill(self.region_of(node), here)).collect()
-    }
-
     /// The fallback sources if every region is reachable but none stores all of those tables: the `peers` that store
     /// all tables except those that only this region receives. A region that stored more has failed, and its records of
     /// these tables are lost.
     fn holders_of_the_rest(&self, peers: &[NodeId]) -> Vec<NodeId> {
         let here = &self.settings.region;
-        if !self.has_something_alone() || !self.is_everybody_there() || self.first_unaccepted_loss().is_some() {
+        if !self.settings.has_something_alone(&self.tables)
+            || !is_everybody_there(&self.settings, &self.replicator)
+            || self.first_unaccepted_loss().is_some()
+        {
             return Vec::new();
         }
         let mut more = VersionVector::new();
@@ -672,12 +693,6 @@ impl Member {
         }
         let alone = Alone::of(&self.tables, here, self.settings.regions());
         peers.iter().copied().filter(|&node| alone.can_refill_others(self.region_of(node), here)).collect()
-    }
-
-    /// Whether no other region, reachable or not, stores every table that this region receives.
-    pub(super) fn has_something_alone(&self) -> bool {
-        let peers: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).collect();
-        !peers.is_empty() && self.holders_of_all(&peers).is_empty()
     }
 
     /// Ends a transfer that no region can continue under the current placements, if the missing entries are available instead.
@@ -709,8 +724,11 @@ impl Member {
             self.report_journal(now);
         }
         let bytes_per_second = self.settings.replication.catch_up_bytes_per_second;
-        let settings =
-            CatchUpSettings { bytes_per_second, round_trip: self.remote_round_trip(), ..CatchUpSettings::default() };
+        let settings = CatchUpSettings {
+            bytes_per_second,
+            round_trip: self.settings.remote_round_trip(&self.tables),
+            ..CatchUpSettings::default()
+        };
         let begun = self.lend(|ranges, here| ranges.begin(here, purpose, settings, sources, mode, random));
         if let Err(error) = begun {
             self.transfer_failed(&error.to_string());
@@ -734,7 +752,7 @@ impl Member {
         let settles = |key: &[u8]| tables.may_receive(&region, key) && !is_replaced(key);
         let incoming = lc_crdt::Incoming { span, vector, rows, same: &Default::default(), settles: &settles };
         if span.from.is_empty() {
-            self.count_misses();
+            self.upkeep.disk_repair.count_misses(&self.records);
         }
         let outcome = self.lend(|ranges, here| {
             if !replaced.is_empty() {
@@ -790,19 +808,19 @@ impl Member {
                 Do::Caught(applied) => self.caught(applied),
                 Do::Filled { table, bytes } => {
                     if table.is_empty() {
-                        self.on_replaced(bytes);
+                        self.state_transfer.on_replaced(bytes);
                     }
                     let table = String::from_utf8_lossy(&table).into_owned();
                     self.state_transfer.then(AfterFlush::Filled { table, version: self.state_transfer.version });
                 }
                 // Lost records always differ, which says nothing about the peer.
                 Do::Differed(_) if !self.records.missing.is_empty() => {}
-                Do::Differed(differed) => self.on_differed(&differed),
+                Do::Differed(differed) => self.state_transfer.on_differed(&self.tables, &differed),
                 Do::DiskRepaired { spans, bytes } => {
                     self.finish_disk_repair(&spans, bytes);
                     self.state_transfer.then(AfterFlush::DiskRepaired);
                 }
-                Do::Compared { with } => self.on_compared(with),
+                Do::Compared { with } => self.state_transfer.on_compared(with),
                 Do::Unreadable { to, why } => {
                     let why = format!("cannot read the records that {} requested: {why}", self.region_of(to));
                     self.counters.alarms += u64::from(self.health.note_corruption(why));
@@ -822,7 +840,7 @@ impl Member {
     pub(super) fn caught(&mut self, applied: VersionVector) {
         let more = applied.iter().filter(|&(replica, seq)| seq > self.replicator.applied().get(replica));
         let more: Vec<(ReplicaId, u64)> = more.collect();
-        self.exchange.answered.skipped(self.last_time());
+        self.exchange.answered.skipped(self.failover.last_time());
         self.count_departed(&more);
         more.into_iter().for_each(|(replica, seq)| self.state_transfer.adopted.raise(replica, seq));
         let bytes = adopted_bytes(&self.state_transfer.adopted);
@@ -836,7 +854,7 @@ impl Member {
     /// Records and hashes reflect everything that is applied, so all of it must be durable before they are sent.
     fn send_ranges(&mut self, to: NodeId, mut message: RangeMessage, out: &mut Vec<Outgoing>) {
         if let RangeMessage::Answer { answer: RangeAnswer::Rows(rows), .. } = &mut message {
-            rows.uncommitted = self.unguarded_writes_for(to);
+            rows.uncommitted = self.commits.unguarded_writes_for(&self.settings, &self.tables, to);
         }
         let frame =
             Outgoing { to, frame: wire::encode_ranges(&message), label: crate::Label::filtered_by(&self.tables) };
@@ -851,7 +869,7 @@ impl Member {
     }
 
     fn transfer_failed(&mut self, why: &str) {
-        if self.met_corruption() {
+        if self.upkeep.disk_repair.met_corruption(&self.records) {
             self.state_transfer.ranges.interrupted(&self.records);
             return;
         }

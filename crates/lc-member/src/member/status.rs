@@ -351,7 +351,7 @@ impl Member {
             digest: self.records.digest.0,
             digest_pending: self.is_digest_pending(),
             keys: self.key_count(),
-            keys_ended: self.ended_key_count(),
+            keys_ended: self.records.ended.keys,
             hlc: self.write_path.clock.last(),
             peers: self.replicator.peers().collect(),
             inbox_bytes: self.replicator.inbox_bytes(),
@@ -396,11 +396,6 @@ impl Member {
         // The list never expires, so the time does not matter.
         let view = lc_db::View::new(&self.records, 0, 0).under(&self.tables);
         view.length(&lc_policy::stranded_key(table), lc_crdt::Kind::Hash).ok()
-    }
-
-    /// Keys that have ended and are not removed yet.
-    pub fn ended_key_count(&self) -> u64 {
-        self.records.ended.keys
     }
 
     /// Bytes of changed rows that are not in the store.

@@ -4,6 +4,7 @@ use lc_core::{Dot, Hlc};
 use lc_journal::Position;
 
 use super::Member;
+use super::write_path::WritePath;
 
 /// A followed write that has been put into this member's journal.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,6 +25,15 @@ pub(super) struct Tracing {
     list: Vec<Traced>,
 }
 
+impl WritePath {
+    pub(super) fn note_traced(&mut self, dot: Dot, hlc: Hlc, bytes: usize) {
+        let Some(tracing) = &mut self.tracing else { return };
+        if dot.seq.is_multiple_of(tracing.one_in) && tracing.list.len() < LIST_MAX {
+            tracing.list.push(Traced { dot, hlc, bytes, end: self.journal.appended() });
+        }
+    }
+}
+
 impl Member {
     /// Follows one in so many writes of each replica from now on.
     pub fn trace_writes(&mut self, one_in: u64) {
@@ -33,13 +43,6 @@ impl Member {
     /// Takes the followed writes that came since the last call.
     pub fn take_traced(&mut self) -> Vec<Traced> {
         self.write_path.tracing.as_mut().map_or_else(Vec::new, |tracing| std::mem::take(&mut tracing.list))
-    }
-
-    pub(super) fn note_traced(&mut self, dot: Dot, hlc: Hlc, bytes: usize) {
-        let Some(tracing) = &mut self.write_path.tracing else { return };
-        if dot.seq.is_multiple_of(tracing.one_in) && tracing.list.len() < LIST_MAX {
-            tracing.list.push(Traced { dot, hlc, bytes, end: self.write_path.journal.appended() });
-        }
     }
 }
 

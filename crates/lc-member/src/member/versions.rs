@@ -155,7 +155,9 @@ fn advance_each(member: &mut Member) {
         history.advance(|table, dot| {
             // Another node sends only entries that are durable there.
             let is_durable = dot.replica != member.me || member.replicator.durable().covers(dot);
-            is_durable && member.tables.named(table).is_some() && dot.seq <= member.committed_upto(table, dot.replica)
+            is_durable
+                && member.tables.named(table).is_some()
+                && dot.seq <= member.commits.reached(&member.tables, table, dot.replica)
         });
     }
     freeze_long_reads(member, &mut partitions);
@@ -186,7 +188,7 @@ fn freeze_long_reads(member: &mut Member, partitions: &mut BTreeMap<Vec<u8>, His
 
 /// Whether the rows are the result of exactly the applied entries.
 fn has_whole_rows(member: &Member, table: &str) -> bool {
-    let lacks_rows = member.awaits_records() && member.records.missing.touches_sql_table(table);
+    let lacks_rows = member.records.awaits_records(&member.settings) && member.records.missing.touches_sql_table(table);
     member.state_transfer.is_even() && !member.state_transfer.ranges.has_doubts() && !lacks_rows
 }
 

@@ -1,17 +1,21 @@
 //! The way of a local write's entry: checked, appended to the journal, made durable by a sync job.
 
 use bytes::Bytes;
-use lc_core::{Dot, Fault, HlcClock, VersionVector, limits};
+use lc_core::{Dot, Fault, HlcClock, ReplicaId, VersionVector, limits};
 use lc_crdt::Entry;
 use lc_db::{Part, WatchStamp};
 use lc_journal::{Journal, Position, SyncDone, SyncJob};
 use lc_policy::Tables;
-use lc_repl::{Input, Time};
+use lc_repl::{Input, Replicator, Time};
 
+use super::erasure::check_not_erasing;
+use super::residency::check_slots;
+use super::slices::batches::Received;
 use super::slices::key_set::Keys;
+use super::split::check_not_paused;
 use super::{Member, Outgoing, versions};
-use crate::Error;
 use crate::unsynced::Unsynced;
+use crate::{Error, Settings};
 
 /// The journal, and what the next own entry needs.
 pub(super) struct WritePath {
@@ -37,6 +41,41 @@ pub(super) struct WritePath {
     pub(super) tracing: Option<Box<super::traced::Tracing>>,
 }
 
+impl WritePath {
+    /// Records the last own entry before a table's primary changes. From now on the member executes no write of that table.
+    pub(super) fn fence(&mut self, replicator: &Replicator<Received>, next: &Tables) {
+        let changing =
+            next.preparing().filter(|preparing| preparing.primary_changes).map(|preparing| preparing.version);
+        if self.fence.map(|(version, _)| version) != changing {
+            self.fence = changing.map(|version| (version, self.last_seq));
+            self.applied_at_fence.clone_from(replicator.applied());
+        }
+    }
+
+    /// Whether an own entry of so many bytes may wait for the next sync.
+    pub(super) fn has_space_for_pending(&self, settings: &Settings, bytes: usize) -> bool {
+        let pending = self.journal.pending_bytes();
+        pending == 0 || pending + bytes + RECORD_OVERHEAD_BYTES <= settings.journal.pending_bytes_max
+    }
+
+    /// The limit for local writes is checked here: the journal itself leaves space for what replication must append.
+    fn append_within_bound(
+        &mut self,
+        settings: &Settings,
+        me: ReplicaId,
+        dot: Dot,
+    ) -> Result<Position, lc_journal::Error> {
+        if self.part.is_some() {
+            // The first part is appended already, and the size of the whole write was checked before it.
+            return self.journal.append_beyond(me.0, dot.seq, &self.scratch);
+        }
+        if !self.has_space_for_pending(settings, self.scratch.len()) {
+            return Err(lc_journal::Error::Full { pending_bytes_max: settings.journal.pending_bytes_max });
+        }
+        self.journal.append(me.0, dot.seq, &self.scratch)
+    }
+}
+
 impl Member {
     /// Whether none of these watched keys has changed here.
     pub fn is_unchanged(&self, wall_ms: u64, watched: &[(Bytes, WatchStamp)]) -> bool {
@@ -44,16 +83,6 @@ impl Member {
         watched.iter().all(|(key, since)| {
             self.records.watches.unchanged(key, *since, now_ms) && !self.records.locked.has_any(Keys::One(key))
         })
-    }
-
-    /// Records the last own entry before a table's primary changes. From now on the member executes no write of that table.
-    pub(super) fn fence(&mut self, next: &Tables) {
-        let changing =
-            next.preparing().filter(|preparing| preparing.primary_changes).map(|preparing| preparing.version);
-        if self.write_path.fence.map(|(version, _)| version) != changing {
-            self.write_path.fence = changing.map(|version| (version, self.write_path.last_seq));
-            self.write_path.applied_at_fence.clone_from(self.replicator.applied());
-        }
     }
 
     /// The last own entry that may have changed the table whose primary is changing, once that entry is durable.
@@ -69,17 +98,12 @@ impl Member {
         Dot::new(self.me, self.write_path.last_seq)
     }
 
-    /// Bytes of the last write's entry.
-    pub fn last_entry_bytes(&self) -> usize {
-        self.write_path.scratch.len()
-    }
-
     /// The conditions for any write.
     pub(super) fn check_may_write(&mut self) -> Result<(), lc_db::Error> {
         self.health.may_execute().map_err(lc_db::Error::Unavailable)?;
-        self.check_not_paused()?;
-        self.check_merges_durable()?;
-        self.check_space()?;
+        check_not_paused(&self.tables)?;
+        self.state_transfer.check_merges_durable()?;
+        self.upkeep.space.check_space(&mut self.counters)?;
         self.upkeep.rollback.check_skipped()
     }
 
@@ -87,17 +111,17 @@ impl Member {
     /// is checked again, because the write may have taken seconds.
     pub(super) fn check_ops(&self, ops: &[lc_crdt::Op]) -> Result<(), lc_db::Error> {
         if Entry::is_marked_as_slot_move(ops) {
-            return super::slot_moves::check_marked_ops(self, ops);
+            return super::slot_moves::check_marked_ops(&self.settings, &self.tables, ops);
         }
         super::slot_moves::check_ops(self, ops)?;
-        self.check_not_erasing(ops)?;
-        self.check_slots(ops.iter().filter_map(|op| op.key().map(AsRef::as_ref)))?;
-        self.check_residency(ops).and_then(|()| self.check_primary(ops))
+        check_not_erasing(&self.erasing, ops)?;
+        check_slots(&self.tables, ops.iter().filter_map(|op| op.key().map(AsRef::as_ref)))?;
+        self.settings.check_residency(&self.tables, ops).and_then(|()| self.check_primary(ops))
     }
 
     /// Appends an executed write's entry, or undoes what it changed.
     pub(super) fn append_own(&mut self, entry: &Entry) -> Result<Position, lc_db::Error> {
-        let expired = self.expired_before_own(entry);
+        let expired = self.exchange.notifier.expired_before_own(&self.records, entry);
         let end = self.append_entry(entry)?;
         self.note_notices(entry, &expired);
         Ok(end)
@@ -118,7 +142,7 @@ impl Member {
         let bytes = self.write_path.scratch.len();
         let appended = match bytes > limits::ENTRY_BYTES_MAX {
             true => Err(lc_db::Error::TooLarge { what: "transaction", bytes, max: limits::ENTRY_BYTES_MAX }),
-            false => self.append_within_bound(entry.dot).map_err(not_appended),
+            false => self.write_path.append_within_bound(&self.settings, self.me, entry.dot).map_err(not_appended),
         };
         if let Err(error) = appended {
             self.records.undo();
@@ -141,8 +165,8 @@ impl Member {
                 }
             }
         }
-        self.note_uncommitted(entry, samples);
-        self.call_waiters();
+        self.commits.note_uncommitted(&self.tables, self.me, entry, samples);
+        self.exchange.call_waiters();
         self.note_conflicts();
         if let Some(heard) = &mut self.write_path.heard {
             heard.push((entry.dot, Bytes::copy_from_slice(&self.write_path.scratch)));
@@ -152,28 +176,10 @@ impl Member {
         self.counters.entries_decided += 1;
         self.counters.entry_bytes_decided += bytes as u64;
         self.write_path.traffic.note(&self.tables, &entry.ops, bytes);
-        self.count_own_write(samples, self.exchange.notifier.removes_ended);
-        self.note_traced(entry.dot, entry.hlc, bytes);
+        self.failover.count_own_write(&self.settings, &self.tables, samples, self.exchange.notifier.removes_ended);
+        self.write_path.note_traced(entry.dot, entry.hlc, bytes);
         self.replicator.note_executed(entry.dot);
         Ok(end)
-    }
-
-    /// The limit for local writes is checked here: the journal itself leaves space for what replication must append.
-    fn append_within_bound(&mut self, dot: Dot) -> Result<Position, lc_journal::Error> {
-        if self.write_path.part.is_some() {
-            // The first part is appended already, and the size of the whole write was checked before it.
-            return self.write_path.journal.append_beyond(self.me.0, dot.seq, &self.write_path.scratch);
-        }
-        if !self.has_space_for_pending(self.write_path.scratch.len()) {
-            return Err(lc_journal::Error::Full { pending_bytes_max: self.settings.journal.pending_bytes_max });
-        }
-        self.write_path.journal.append(self.me.0, dot.seq, &self.write_path.scratch)
-    }
-
-    /// Whether an own entry of so many bytes may wait for the next sync.
-    pub(super) fn has_space_for_pending(&self, bytes: usize) -> bool {
-        let pending = self.write_path.journal.pending_bytes();
-        pending == 0 || pending + bytes + RECORD_OVERHEAD_BYTES <= self.settings.journal.pending_bytes_max
     }
 
     /// Whether anything waits for [`Member::begin_sync`].
@@ -194,7 +200,7 @@ impl Member {
             Ok(durable) => {
                 let vector = self.write_path.unsynced.synced(durable);
                 self.counters.syncs += 1;
-                self.journal_waits(None);
+                self.upkeep.space.note_journal_error(None);
                 self.report_placement();
                 self.replicate(now, Input::Durable { durable: vector }, out);
                 self.release_answers(durable, out);
@@ -209,7 +215,7 @@ impl Member {
             Err(error) => {
                 let error = Error::from(error);
                 match error.fault() {
-                    Fault::Unavailable => self.journal_waits(Some(&error)),
+                    Fault::Unavailable => self.upkeep.space.note_journal_error(Some(&error)),
                     _ => self.health.fail(error.to_string()),
                 }
                 Err(error)
@@ -231,6 +237,11 @@ impl Member {
     pub fn close(&mut self) -> Result<(), Error> {
         self.health.fail("the node is stopping".to_owned());
         Ok(self.write_path.journal.close_clean()?)
+    }
+
+    /// Bytes of the last write's entry.
+    pub fn last_entry_bytes(&self) -> usize {
+        self.write_path.scratch.len()
     }
 }
 

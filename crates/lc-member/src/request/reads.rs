@@ -65,7 +65,7 @@ impl<T> Request<T> {
     /// Answers [`lc_db::Engine::key_state`].
     pub fn key_state(&mut self, runtime: &mut impl Runtime<Ticket = T>, key: &[u8]) -> Result<u128, Error> {
         self.wait_for_rows(|| runtime.member().fetch_quorum_rows(&[Bytes::copy_from_slice(key)]))?;
-        let ((wall_ms, _), is_large) = (runtime.moment(), runtime.member().has_many_elements(&[key]));
+        let ((wall_ms, _), is_large) = (runtime.moment(), runtime.member().is_large(key));
         let mut state = 0;
         let run = &mut |view: &View<'_>| view.key_state(key).map(|found| state = found).map(|()| Reply::Nil);
         let snapshot = |member: &mut Member| {

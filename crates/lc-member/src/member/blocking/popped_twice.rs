@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use lc_crdt::Entry;
 
-use crate::member::Member;
+use crate::member::state_transfer::StateTransfer;
+use crate::member::storage::records::Records;
+use crate::member::{Exchange, Member};
 
 /// A table's elements that were popped twice, since the start.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -15,16 +17,26 @@ pub struct PoppedTwice {
     pub last_ms: u64,
 }
 
+impl Records {
+    /// Call before applying another node's entry. Rows from a state transfer may already include that entry, so nothing
+    /// is counted then.
+    pub(in crate::member) fn look_for_popped_twice(&mut self, state_transfer: &StateTransfer) {
+        self.popped_twice = (state_transfer.is_even() && self.missing.is_empty()).then(Vec::new);
+    }
+}
+
+impl Exchange {
+    pub(crate) fn add_double_pop(&mut self, table: String, at_ms: u64) {
+        let counted = self.popped_twice.entry(table).or_default();
+        counted.elements += 1;
+        counted.last_ms = counted.last_ms.max(at_ms);
+    }
+}
+
 impl Member {
     /// The tables of which elements were popped twice, by name.
     pub fn popped_twice(&self) -> &BTreeMap<String, PoppedTwice> {
         &self.exchange.popped_twice
-    }
-
-    /// Call before applying another node's entry. Rows from a state transfer may already include that entry, so nothing
-    /// is counted then.
-    pub(crate) fn look_for_popped_twice(&mut self) {
-        self.records.popped_twice = (self.state_transfer.is_even() && self.records.missing.is_empty()).then(Vec::new);
     }
 
     /// Counts the elements that were already gone when the entry was applied.
@@ -38,15 +50,9 @@ impl Member {
             // Either pop may belong to a transaction that is discarded later.
             let (table, mut dependency) = (table.name.clone(), self.dependency_on(&[&list[..]]));
             if entry.anchor().is_some() {
-                dependency.merge(self.dependency_on_entry(entry));
+                dependency.merge(self.commits.dependency_on_entry(&self.tables, entry));
             }
             self.count_double_pop_after(dependency, table, entry.hlc.ms());
         }
-    }
-
-    pub(crate) fn add_double_pop(&mut self, table: String, at_ms: u64) {
-        let counted = self.exchange.popped_twice.entry(table).or_default();
-        counted.elements += 1;
-        counted.last_ms = counted.last_ms.max(at_ms);
     }
 }

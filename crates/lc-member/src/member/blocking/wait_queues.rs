@@ -1,12 +1,62 @@
 //! The member's entry points to the wait queues of blocked clients: see `waiters.rs`.
 
 use lc_crdt::{Kind, Op, StoredHead};
-use lc_policy::Primary;
+use lc_policy::{Primary, Tables};
 use lc_repl::Time;
 
-use crate::member::Member;
+use super::waiters::Waiters;
 use crate::member::reads::requests::{Delivered, Settled, Ticket};
+use crate::member::storage::records::Records;
+use crate::member::{Exchange, Member};
 use crate::unsynced::key_hash;
+
+impl Waiters {
+    /// Holds back the elements that another node's entry adds, and forgets those that it pops.
+    pub(crate) fn note_fresh(&mut self, tables: &Tables, now: Time, ops: &[Op]) {
+        if !self.listens(now) {
+            return;
+        }
+        for op in ops {
+            let (Op::Put { at, .. } | Op::Remove { at, .. }) = op else { continue };
+            if !matches!(at.kind, Kind::List | Kind::Sorted) || tables.primary(&at.key) != Ok(Primary::Anybody) {
+                continue;
+            }
+            let (key, element) = (key_hash(&at.key), key_hash(&at.field));
+            match op {
+                Op::Put { .. } => self.fresh.came(now, key, element),
+                _ => _ = self.fresh.forget(key, element),
+            }
+        }
+    }
+}
+
+impl Exchange {
+    /// Wakes the clients whose turn has come.
+    pub(crate) fn call_waiters(&mut self) {
+        for ticket in self.waiters.take_called() {
+            if self.forwarding.wake(ticket) {
+                // Serving it may take a round trip to its node.
+                self.waiters.wakers.forget(ticket);
+            } else {
+                self.requests.settle(ticket, Settled::Here(Delivered::default()));
+            }
+        }
+    }
+
+    /// Releases the held-back elements that are due.
+    pub(crate) fn tick_wait_queues(&mut self, records: &mut Records, now: Time) {
+        let waiters = &mut self.waiters;
+        for key in records.take_heard() {
+            match key {
+                Some(key) => waiters.changed(key),
+                None => waiters.call_all(),
+            }
+        }
+        waiters.tick(now);
+        records.listens = waiters.listens(now);
+        self.call_waiters();
+    }
+}
 
 impl Member {
     /// Whether a command may pop an element of these keys now. `ticket` is the client's entry in the wait queue, if it has one.
@@ -18,25 +68,6 @@ impl Member {
             (length > 0).then(|| (key_hash(key), length))
         });
         self.exchange.waiters.begin(ticket, from)
-    }
-
-    /// Holds back the elements that another node's entry adds, and forgets those that it pops.
-    pub(crate) fn note_fresh(&mut self, now: Time, ops: &[Op]) {
-        let waiters = &mut self.exchange.waiters;
-        if !waiters.listens(now) {
-            return;
-        }
-        for op in ops {
-            let (Op::Put { at, .. } | Op::Remove { at, .. }) = op else { continue };
-            if !matches!(at.kind, Kind::List | Kind::Sorted) || self.tables.primary(&at.key) != Ok(Primary::Anybody) {
-                continue;
-            }
-            let (key, element) = (key_hash(&at.key), key_hash(&at.field));
-            match op {
-                Op::Put { .. } => waiters.fresh.came(now, key, element),
-                _ => _ = waiters.fresh.forget(key, element),
-            }
-        }
     }
 
     /// Adds a client to the wait queues of these keys, or keeps its position if it has a `ticket`. Returns true if its
@@ -53,7 +84,7 @@ impl Member {
         let ticket = ticket.unwrap_or_else(|| self.exchange.requests.ticket());
         let hashes: Vec<u64> = keys.iter().map(|key| key_hash(key)).collect();
         let runs_again = self.exchange.waiters.enter(now, ticket, &hashes, takes);
-        self.call_waiters();
+        self.exchange.call_waiters();
         (ticket, runs_again)
     }
 
@@ -63,7 +94,7 @@ impl Member {
         waiters.wakers.begin(None, Some(ticket));
         waiters.leave(ticket);
         waiters.wakers.end();
-        self.call_waiters();
+        self.exchange.call_waiters();
     }
 
     /// To be called before a connection's write. `ticket` is its entry in the wait queue, if it has one.
@@ -86,31 +117,5 @@ impl Member {
     /// The number of blocked clients.
     pub fn waiting_clients(&self) -> usize {
         self.exchange.waiters.count()
-    }
-
-    /// Wakes the clients whose turn has come.
-    pub(crate) fn call_waiters(&mut self) {
-        for ticket in self.exchange.waiters.take_called() {
-            if self.exchange.forwarding.wake(ticket) {
-                // Serving it may take a round trip to its node.
-                self.exchange.waiters.wakers.forget(ticket);
-            } else {
-                self.exchange.requests.settle(ticket, Settled::Here(Delivered::default()));
-            }
-        }
-    }
-
-    /// Releases the held-back elements that are due.
-    pub(crate) fn tick_wait_queues(&mut self, now: Time) {
-        let waiters = &mut self.exchange.waiters;
-        for key in self.records.take_heard() {
-            match key {
-                Some(key) => waiters.changed(key),
-                None => waiters.call_all(),
-            }
-        }
-        waiters.tick(now);
-        self.records.listens = waiters.listens(now);
-        self.call_waiters();
     }
 }

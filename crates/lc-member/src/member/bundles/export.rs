@@ -6,14 +6,18 @@ use bytes::Bytes;
 use lc_core::wire::put_varint;
 use lc_core::{Dot, NodeId, ReplicaId, Span, VersionVector};
 use lc_crdt::{Entry, Known, Op, SpanLimits, SpanWriter};
+use lc_db::erasure::KeyHashes;
 use lc_journal::Position;
-use lc_policy::{KeyClass, Quotes};
-use lc_repl::Message;
+use lc_policy::{KeyClass, Quotes, Tables};
+use lc_repl::{Message, Replicator};
 
 use super::{BundleError, ENTRIES, Manifest, RECORDS};
 use crate::log::{begins_after, sends_after};
 use crate::member::Member;
-use crate::{Label, Outgoing, placement, wire};
+use crate::member::remote::blocked::restricted_tables_of;
+use crate::member::remote::final_entries;
+use crate::member::slices::batches::Received;
+use crate::{Label, Outgoing, Settings, placement, wire};
 
 /// Where a bundle begins.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -64,13 +68,21 @@ impl Export {
     }
 }
 
+impl Settings {
+    /// Whether this node is remote, and the recipient normally gets the entries of `origin` over its links. A bundle
+    /// carries them too, because this node's writes depend on them and their origin may be down.
+    fn is_only_carried(&self, tables: &Tables, origin: NodeId) -> bool {
+        self.as_remote(tables).is_some() && origin != self.node && !self.left.contains(&origin)
+    }
+}
+
 impl Member {
     /// Begins a bundle for a node: a remote one, or on a remote node any other.
     pub fn begin_export(&self, recipient: NodeId, start: Start) -> Result<Export, BundleError> {
         let (region, journal) = (self.region_of(recipient).to_owned(), &self.write_path.journal);
         let applied = self.replicator.applied();
         let dropped = sends_after(journal, &self.state_transfer.adopted, &self.tables, applied);
-        let is_remote = self.as_remote().is_some();
+        let is_remote = self.settings.as_remote(&self.tables).is_some();
         let mut manifest = Manifest { placement: self.tables.placement_version(), ..Manifest::default() };
         let covered = match start {
             Start::Full if is_remote => {
@@ -82,14 +94,15 @@ impl Member {
             }
             Start::After(mut covered) => {
                 self.replicator.peer(recipient).iter().for_each(|view| covered.merge(&view.have));
-                let is_sent = |node: NodeId| node != recipient && !self.is_only_carried(node);
+                let is_sent = |node: NodeId| node != recipient && !self.settings.is_only_carried(&self.tables, node);
                 if is_remote {
                     // Another region has confirmed these.
                     covered.merge(&dropped);
                 }
                 manifest.after = covered.iter().filter(|(origin, _)| is_sent(origin.node())).collect();
                 for (origin, _) in applied.iter().filter(|(origin, _)| !is_sent(origin.node())) {
-                    covered.raise(origin, self.last_entry_in(&region, origin));
+                    covered
+                        .raise(origin, last_entry_in(&self.settings, &self.tables, &self.replicator, &region, origin));
                 }
                 covered
             }
@@ -109,34 +122,11 @@ impl Member {
     /// On a remote node, each replica's last entry that no bundle can carry, because the journal begins after it.
     pub fn remote_journal_start(&self) -> Vec<(u16, u64)> {
         let start = begins_after(&self.write_path.journal, &self.state_transfer.adopted);
-        start.iter().filter(|_| self.as_remote().is_some()).map(|(origin, seq)| (origin.0, seq)).collect()
-    }
-
-    /// Whether this node is remote, and the recipient normally gets the entries of `origin` over its links. A bundle
-    /// carries them too, because this node's writes depend on them and their origin may be down.
-    fn is_only_carried(&self, origin: NodeId) -> bool {
-        self.as_remote().is_some() && origin != self.settings.node && !self.settings.left.contains(&origin)
-    }
-
-    /// The last entry of `origin` that some node of a region is known to have.
-    fn last_entry_in(&self, region: &str, origin: ReplicaId) -> u64 {
-        if self.region_of(origin.node()) == region {
-            return u64::MAX;
-        }
-        let nodes = self.replicator.peers().filter(|(node, _)| self.region_of(*node) == region);
-        nodes.map(|(_, view)| view.have.get(origin)).max().unwrap_or(0)
-    }
-
-    /// Whether a later write in the bundle depends on another node's entry, and the copy here has everything that the
-    /// recipient stores. It lacks restricted tables, and may lack the values of keys that are being erased.
-    fn can_carry(&self, export: &Export, bytes: &Bytes) -> Result<bool, BundleError> {
-        if export.last_own.is_none_or(|last| export.covered.covers(last)) {
-            return Ok(false);
-        }
-        let entry = Entry::decode_outline(bytes.clone()).map_err(failed)?;
-        let may_be_redacted = |key: &Bytes| self.erasing.covers(key) || KeyClass::of(key).quotes() == Quotes::Entries;
-        let is_redacted = !self.erasing.is_empty() && entry.ops.iter().filter_map(Op::key).any(may_be_redacted);
-        Ok(!is_redacted && !placement::lacks_for(&entry, &self.tables, &export.region))
+        start
+            .iter()
+            .filter(|_| self.settings.as_remote(&self.tables).is_some())
+            .map(|(origin, seq)| (origin.0, seq))
+            .collect()
     }
 
     /// Reads the next part, which takes a few milliseconds.
@@ -190,7 +180,8 @@ impl Member {
     }
 
     fn export_entries(&self, export: &mut Export) -> Result<ExportStep, BundleError> {
-        let (journal, limits) = (&self.write_path.journal, self.final_entries());
+        let (journal, limits) =
+            (&self.write_path.journal, final_entries(&self.settings, &self.tables, &self.replicator));
         if export.position >= journal.durable() {
             return Ok(ExportStep::Held("the latest writes are not durable yet".to_owned()));
         }
@@ -204,17 +195,24 @@ impl Member {
         let (mut entries, mut held) = (Vec::new(), None);
         for (dot, bytes, next) in records {
             if !export.covered.covers(dot)
-                && (!self.is_only_carried(dot.replica.node()) || self.can_carry(export, &bytes)?)
+                && (!self.settings.is_only_carried(&self.tables, dot.replica.node())
+                    || can_carry(&self.tables, &self.erasing, export, &bytes)?)
             {
                 let entry = match limits.get(&dot.replica) {
-                    Some(last) if dot.seq > *last => ExportStep::Held(self.not_final(dot)),
+                    Some(last) if dot.seq > *last => ExportStep::Held(not_final(&self.settings, &self.tables, dot)),
                     _ => self.entry_for_bundle(&export.region, bytes)?,
                 };
                 let ExportStep::Part(bytes) = entry else {
                     held = Some(entry);
                     break;
                 };
-                entries.push(self.without_erased_values(export.recipient, bytes)?);
+                entries.push(without_erased_values(
+                    &self.settings,
+                    &self.tables,
+                    &self.erasing,
+                    export.recipient,
+                    bytes,
+                )?);
                 export.covered.raise(dot.replica, dot.seq);
                 export.manifest.upto.raise(dot.replica, dot.seq);
             }
@@ -233,20 +231,6 @@ impl Member {
         Ok(ExportStep::Part([&[ENTRIES][..], &outgoing.frame].concat().into()))
     }
 
-    /// An entry without the values of keys that are being erased. A remote node sends its entries as they are, because
-    /// the other regions pass them on to each other, and must all have the same ones.
-    fn without_erased_values(&self, recipient: NodeId, bytes: Bytes) -> Result<Bytes, BundleError> {
-        if self.erasing.is_empty() || self.as_remote().is_some() {
-            return Ok(bytes);
-        }
-        let mut entry = Entry::decode(bytes.clone()).map_err(failed)?;
-        Ok(if self.erasing.remove_values(&mut entry, recipient) { placement::encoded(entry).1 } else { bytes })
-    }
-
-    fn not_final(&self, dot: Dot) -> String {
-        format!("a failover could still discard the latest writes of {}", self.region_of(dot.replica.node()))
-    }
-
     /// A part with an entry, without the tables that a region does not store; or the reason why it cannot leave now.
     fn entry_for_bundle(&self, region: &str, bytes: Bytes) -> Result<ExportStep, BundleError> {
         if self.tables.placement_version() == 0 && self.tables.restricted().is_empty() {
@@ -255,12 +239,14 @@ impl Member {
         let Some(outline) = self.outlines.if_ready(bytes.clone(), &self.tables).map_err(failed)? else {
             return Ok(ExportStep::Held("a large write is still being prepared".to_owned()));
         };
-        if self.as_remote().is_none() && placement::lacks_for(&outline.entry, &self.tables, region) {
+        if self.settings.as_remote(&self.tables).is_none() && placement::lacks_for(&outline.entry, &self.tables, region)
+        {
             return Err(BundleError::NeedsFull(region.to_owned()));
         }
         let stripped = self.outlines.stripped(&outline, &self.tables, region);
-        if stripped.is_some() && self.as_remote().is_some() && outline.entry.dot.replica == self.me {
-            self.note_blocked_write(outline.entry.dot, self.restricted_tables_of(&outline.entry));
+        if stripped.is_some() && self.settings.as_remote(&self.tables).is_some() && outline.entry.dot.replica == self.me
+        {
+            self.note_blocked_write(outline.entry.dot, restricted_tables_of(&self.tables, &outline.entry));
             return Ok(ExportStep::Blocked);
         }
         Ok(ExportStep::Part(stripped.unwrap_or(bytes)))
@@ -275,3 +261,50 @@ pub(super) fn failed(why: impl ToString) -> BundleError {
 const PART_BYTES: usize = 1 << 20;
 /// Cells in one part of records: a few milliseconds.
 const CELLS_MAX: usize = 20_000;
+
+/// The last entry of `origin` that some node of a region is known to have.
+fn last_entry_in(
+    settings: &Settings,
+    tables: &Tables,
+    replicator: &Replicator<Received>,
+    region: &str,
+    origin: ReplicaId,
+) -> u64 {
+    if settings.region_of(tables, origin.node()) == region {
+        return u64::MAX;
+    }
+    let nodes = replicator.peers().filter(|(node, _)| settings.region_of(tables, *node) == region);
+    nodes.map(|(_, view)| view.have.get(origin)).max().unwrap_or(0)
+}
+
+/// Whether a later write in the bundle depends on another node's entry, and the copy here has everything that the
+/// recipient stores. It lacks restricted tables, and may lack the values of keys that are being erased.
+fn can_carry(tables: &Tables, erasing: &KeyHashes, export: &Export, bytes: &Bytes) -> Result<bool, BundleError> {
+    if export.last_own.is_none_or(|last| export.covered.covers(last)) {
+        return Ok(false);
+    }
+    let entry = Entry::decode_outline(bytes.clone()).map_err(failed)?;
+    let may_be_redacted = |key: &Bytes| erasing.covers(key) || KeyClass::of(key).quotes() == Quotes::Entries;
+    let is_redacted = !erasing.is_empty() && entry.ops.iter().filter_map(Op::key).any(may_be_redacted);
+    Ok(!is_redacted && !placement::lacks_for(&entry, tables, &export.region))
+}
+
+/// An entry without the values of keys that are being erased. A remote node sends its entries as they are, because
+/// the other regions pass them on to each other, and must all have the same ones.
+fn without_erased_values(
+    settings: &Settings,
+    tables: &Tables,
+    erasing: &KeyHashes,
+    recipient: NodeId,
+    bytes: Bytes,
+) -> Result<Bytes, BundleError> {
+    if erasing.is_empty() || settings.as_remote(tables).is_some() {
+        return Ok(bytes);
+    }
+    let mut entry = Entry::decode(bytes.clone()).map_err(failed)?;
+    Ok(if erasing.remove_values(&mut entry, recipient) { placement::encoded(entry).1 } else { bytes })
+}
+
+fn not_final(settings: &Settings, tables: &Tables, dot: Dot) -> String {
+    format!("a failover could still discard the latest writes of {}", settings.region_of(tables, dot.replica.node()))
+}

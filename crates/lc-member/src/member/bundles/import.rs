@@ -19,7 +19,7 @@ impl Member {
         if self.upkeep.space.is_used_up() {
             return Err(BundleError::Busy(DISK_FULL.to_owned()));
         }
-        if manifest.is_full && self.as_remote().is_none() {
+        if manifest.is_full && self.settings.as_remote(&self.tables).is_none() {
             return Err(failed("only a remote node imports a full bundle"));
         }
         if self.has_applied(&manifest.after) { Ok(()) } else { Err(BundleError::Gap) }
@@ -93,7 +93,10 @@ impl Member {
             _ if self.upkeep.space.is_used_up() => DISK_FULL.to_owned(),
             _ if !regions.is_empty() => return BundleError::Lacks(Vec::from_iter(regions).join(" and ")),
             Err(why) => why,
-            Ok(()) if self.tables.preparing().is_some() || self.is_fenced(entry.dot.replica.node()) => {
+            Ok(())
+                if self.tables.preparing().is_some()
+                    || self.failover.is_fenced(&self.tables, entry.dot.replica.node()) =>
+            {
                 "the next write waits for a table change or a failover".to_owned()
             }
             Ok(()) => STORING.to_owned(),
@@ -117,7 +120,7 @@ impl Member {
         if is_busy
             || self.has_backlog()
             || self.has_locked_keys()
-            || self.is_rebuilding()
+            || self.upkeep.disk_repair.is_rebuilding()
             || self.must_peers_wait_for_flush()
         {
             return Err(BundleError::Busy(STORING.to_owned()));

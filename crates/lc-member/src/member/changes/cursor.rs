@@ -5,11 +5,13 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Level, VersionVector};
-use lc_policy::{Shard, SlotSet, sql_database};
+use lc_policy::{Shard, SlotSet, Tables, sql_database};
+use lc_repl::Replicator;
 
 use super::progress::Progress;
 use super::{FeedError, notices, shard_of, slots};
-use crate::Member;
+use crate::Settings;
+use crate::member::slices::batches::Received;
 
 /// What a consumer has received. docs/formats/change-cursor.md has its bytes.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -54,20 +56,26 @@ pub(super) enum Mode {
 
 impl Cursor {
     /// The cursor after everything that a member has applied.
-    pub(super) fn now(member: &Member, name: &str, mode: Mode) -> Cursor {
-        let table = member.tables.named(name);
-        let discards = notices::discards(&member.tables, name).filter(|(_, ranges)| !ranges.is_empty());
+    pub(super) fn now(
+        settings: &Settings,
+        tables: &Tables,
+        replicator: &Replicator<Received>,
+        name: &str,
+        mode: Mode,
+    ) -> Cursor {
+        let table = tables.named(name);
+        let discards = notices::discards(tables, name).filter(|(_, ranges)| !ranges.is_empty());
         Cursor {
             table: name.to_owned(),
-            shard: shard_of(&member.tables),
-            slots_version: slots::last_version(&member.tables),
+            shard: shard_of(tables),
+            slots_version: slots::last_version(tables),
             is_part: false,
             snapshot_slots: None,
-            definition: table.map_or(0, |table| notices::definition(member, &member.tables, table)),
+            definition: table.map_or(0, |table| notices::definition(settings, tables, table)),
             placement: table.map_or(0, |table| table.placement_version),
             discards: discards.map(|(number, ranges)| (number, ranges.len())).collect(),
             mode,
-            passed: member.replicator.applied().clone(),
+            passed: replicator.applied().clone(),
             shown: VersionVector::new(),
             progress: Progress::default(),
         }

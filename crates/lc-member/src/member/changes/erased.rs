@@ -10,6 +10,7 @@ use lc_db::{Error, View};
 use lc_policy::{DEFAULT_TABLE, erasure_list_key, parent_of, record_key};
 
 use crate::Member;
+use crate::member::storage::records::Records;
 
 /// The erasures whose keys a feed may still meet.
 #[derive(Default)]
@@ -62,8 +63,8 @@ impl Erased {
     /// Reads the lists again if they have changed. `passed` are the entries that the feed does not read any more.
     ///
     /// The lists of other tables count too, because a key may have belonged to one of them when it was erased.
-    pub(super) fn refresh(&mut self, member: &Member, table: &str, passed: &VersionVector) -> Result<(), Error> {
-        let view = View::new(&member.records, 0, 0);
+    pub(super) fn refresh(&mut self, records: &Records, table: &str, passed: &VersionVector) -> Result<(), Error> {
+        let view = View::new(records, 0, 0);
         let mut names = indexed_lists(&view)?;
         names.extend([table, DEFAULT_TABLE].into_iter().chain(parent_of(table)).map(str::to_owned));
         self.read(&view, &names, passed)

@@ -1,4 +1,4 @@
-//! The events of a feed. docs/guides/change-feed.md describes them for consumers.
+//! The events of a feed. docs/reference/change-feed.md describes them for consumers.
 
 use std::sync::Arc;
 

@@ -8,12 +8,14 @@ use bytes::Bytes;
 use lc_core::wire::{Malformed, Reader};
 use lc_core::{Dot, Fault, ReplicaId, VersionVector};
 use lc_crdt::{Entry, Op};
-use lc_journal::{Position, ReadJob};
+use lc_journal::{Journal, Position, ReadJob};
 use lc_policy::Tables;
+use lc_repl::Replicator;
 
 use super::records::Part;
 use super::{Change, FeedError, Step, is_in_feed};
 use crate::Member;
+use crate::member::slices::batches::Received;
 
 /// A feed's place in one node's journal.
 #[derive(Default)]
@@ -60,9 +62,8 @@ struct OpenEntry {
 
 impl JournalReader {
     /// A reader that begins before every entry that `passed` does not cover.
-    pub(super) fn after(member: &Member, passed: &VersionVector) -> JournalReader {
-        let journal = &member.write_path.journal;
-        let ahead = member.replicator.applied().iter().filter(|&(replica, seq)| seq > passed.get(replica));
+    pub(super) fn after(replicator: &Replicator<Received>, journal: &Journal, passed: &VersionVector) -> JournalReader {
+        let ahead = replicator.applied().iter().filter(|&(replica, seq)| seq > passed.get(replica));
         let position = ahead.map(|(replica, _)| journal.seek(replica.0, passed.get(replica) + 1)).min();
         JournalReader { position: position.unwrap_or(journal.appended()), ..JournalReader::default() }
     }

@@ -2,11 +2,13 @@
 
 use lc_core::ReplicaId;
 use lc_policy::{DEFAULT_TABLE, DiscardedRange, Table, Tables, merge_text, parent_of, sql_database};
+use lc_repl::Replicator;
 
 use super::cursor::Mode;
 use super::progress::{Advance, Progress};
 use super::{Cursor, Event, lowered, sql};
-use crate::Member;
+use crate::member::slices::batches::Received;
+use crate::{Member, Settings};
 
 /// The next notice that a consumer lacks, if it concerns the consumer, and the cursor after it. `None` if the cursor is
 /// up to date.
@@ -16,8 +18,10 @@ pub(super) fn next(
     table: &Table,
     cursor: &Cursor,
 ) -> Option<(Option<Event>, Cursor)> {
-    let (applied, definition) = (member.replicator.applied(), definition(member, tables, table));
-    let is_lost = |&(replica, seq): &(ReplicaId, u64)| seq > applied.get(replica) && has_ended(member, replica);
+    let (applied, definition) = (member.replicator.applied(), definition(&member.settings, tables, table));
+    let is_lost = |&(replica, seq): &(ReplicaId, u64)| {
+        seq > applied.get(replica) && has_ended(&member.settings, &member.tables, &member.replicator, replica)
+    };
     let range = discards(tables, &table.name)
         .find_map(|(number, ranges)| Some((number, ranges.get(cursor.discards_of(number))?)));
     let (event, mut next) = if let Some((number, &DiscardedRange { replica, after, upto })) = range {
@@ -50,9 +54,9 @@ pub(super) fn discards<'a>(tables: &'a Tables, table: &'a str) -> impl Iterator<
 }
 
 /// A checksum of everything that determines which keys a table has, and which values they show.
-pub(super) fn definition(member: &Member, tables: &Tables, table: &Table) -> u32 {
+pub(super) fn definition(settings: &Settings, tables: &Tables, table: &Table) -> u32 {
     if sql_database(&table.name).is_some() {
-        return crc32c::crc32c(sql::elsewhere(member, tables, &table.name).join(" ").as_bytes());
+        return crc32c::crc32c(sql::elsewhere(settings, tables, &table.name).join(" ").as_bytes());
     }
     let takes_keys = |other: &Table| table.name == DEFAULT_TABLE || parent_of(&other.name) == Some(&table.name);
     let mut text = merge_text::print(&table.policy.merge);
@@ -63,12 +67,12 @@ pub(super) fn definition(member: &Member, tables: &Tables, table: &Table) -> u32
 }
 
 /// Whether no more writes of a replica will arrive: it was removed or reinitialized, and every node has the same.
-fn has_ended(member: &Member, replica: ReplicaId) -> bool {
-    let is_replaced = member.tables.homes().replica_of(replica.node()).incarnation() > replica.incarnation();
-    if !is_replaced && !member.settings.left.contains(&replica.node()) {
+fn has_ended(settings: &Settings, tables: &Tables, replicator: &Replicator<Received>, replica: ReplicaId) -> bool {
+    let is_replaced = tables.homes().replica_of(replica.node()).incarnation() > replica.incarnation();
+    if !is_replaced && !settings.left.contains(&replica.node()) {
         return false;
     }
-    let last = member.replicator.applied().get(replica);
-    let agrees = |node| member.replicator.peers().any(|(peer, view)| peer == node && view.have.get(replica) == last);
-    member.settings.peers.iter().all(|peer| agrees(peer.node))
+    let last = replicator.applied().get(replica);
+    let agrees = |node| replicator.peers().any(|(peer, view)| peer == node && view.have.get(replica) == last);
+    settings.peers.iter().all(|peer| agrees(peer.node))
 }

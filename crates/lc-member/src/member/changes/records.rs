@@ -120,14 +120,14 @@ impl RecordReader {
     /// Queues the next wanted keys of a snapshot, from a hash on.
     pub(super) fn queue_page(
         &mut self,
-        member: &Member,
+        records: &Records,
         cursor: &Cursor,
         from: u32,
         is_wanted: &dyn Fn(&[u8]) -> bool,
     ) -> Result<(), RowError> {
         let ((from, to), mut keys) = (head_span(from), Vec::new());
         let (mut examined, mut last, mut next) = (0, None, None);
-        member.records.scan(&from, &to, &mut |row, value| {
+        records.scan(&from, &to, &mut |row, value| {
             let hash = row.get(1..).and_then(<[u8]>::first_chunk).map(|hash| u32::from_be_bytes(*hash));
             if (examined >= HEADS_MAX || keys.len() >= READS_MAX) && hash != last {
                 next = hash;

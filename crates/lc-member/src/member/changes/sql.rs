@@ -27,7 +27,7 @@ use super::{
     Event, Feed, FeedError, GAP, NOT_RECEIVED, REPAIRING, Step, UNCOMMITTED, has_readable_rows, held_table,
     is_importing, lowered, notices, shard_of, slots,
 };
-use crate::{CommitState, Member};
+use crate::{CommitState, Member, Settings};
 use overlays::OverlayReader;
 use tasks::{Place, Task, Work};
 use writes::Writes;
@@ -50,7 +50,8 @@ impl Feed {
             return self.pass_slot_change(member, change);
         }
         let Some(mut reader) = self.sql.take() else { return self.read_schema(member) };
-        let held = partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| is_held(member, table));
+        let held =
+            partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| is_held(&member.settings, table));
         reader.partitions = held.map(|(number, _)| number).collect();
         let step = if !reader.queue.is_empty() {
             self.run_tasks(member, &mut reader)?
@@ -70,7 +71,7 @@ impl Feed {
 
     /// Whether the feed only passes entries until the next change of slots.
     pub(super) fn lacks_schema(&self, member: &Member) -> bool {
-        self.cursor.lacks_database() || Departure::is_forgotten(member, &self.cursor)
+        self.cursor.lacks_database() || Departure::is_forgotten(&member.tables, &member.passes.retention, &self.cursor)
     }
 
     fn pass_slot_change(&mut self, member: &Member, change: &SlotChange) -> Result<Step, FeedError> {
@@ -80,11 +81,14 @@ impl Feed {
         }
         if self.cursor.is_in_snapshot() {
             let tables = self.tables(member)?;
-            self.cursor.definition =
-                notices::definition(member, tables, held_table(member, tables, &self.cursor.table)?);
+            self.cursor.definition = notices::definition(
+                &member.settings,
+                tables,
+                held_table(&member.settings, tables, &self.cursor.table)?,
+            );
             self.backlog_end = Some(member.appended());
         }
-        Ok(self.deliver(member, notice.into_iter().map(Item::Event).collect()))
+        Ok(self.deliver(&member.tables, notice.into_iter().map(Item::Event).collect()))
     }
 
     /// Begins a snapshot at a cursor that is not between a large commit and its last fold. Folds give no events, so
@@ -106,11 +110,13 @@ impl Feed {
         let mut ends = Vec::new();
         // The rows of a database that has left the shard are sent by the next one.
         let is_here = self.cursor.next_database_move(&member.tables).is_none();
-        for (_, table) in partitions(&member.tables, &self.cursor.table).filter(|it| is_here && is_held(member, it.1)) {
+        for (_, table) in
+            partitions(&member.tables, &self.cursor.table).filter(|it| is_here && is_held(&member.settings, it.1))
+        {
             if !has_readable_rows(member) {
                 return Err(REPAIRING.to_owned());
             }
-            match rows::overlay_state(member, &table.name).map_err(|error| error.to_string())? {
+            match rows::overlay_state(&member.records, &table.name).map_err(|error| error.to_string())? {
                 Some((_, true)) => return Err("a large commit is being stored".to_owned()),
                 state => ends.extend(state.map(|(dot, _)| dot)),
             }
@@ -125,7 +131,7 @@ impl Feed {
             Some(departure) => departure.schema.clone(),
             None if self.lacks_schema(member) => Default::default(),
             None if !has_readable_rows(member) => return Ok(Step::Waiting(REPAIRING.to_owned())),
-            None => match rows::schema(member, &table) {
+            None => match rows::schema(&member.records, &table) {
                 Ok(schema) => schema,
                 Err(error) => return Ok(Step::Waiting(error.to_string())),
             },
@@ -140,13 +146,13 @@ impl Feed {
         let taken = lowered(&self.cursor.passed, |replica| applied.get(replica));
         let undo = last_ddl.filter(|dot| !taken.covers(*dot)).map(|dot| (dot, Default::default()));
         let database = sql_database(&table).unwrap_or_default().to_owned();
-        self.journal = JournalReader::after(member, &taken);
+        self.journal = JournalReader::after(&member.replicator, &member.write_path.journal, &taken);
         self.sql = Some(Box::new(SqlReader { database, taken, descriptors, undo, ..SqlReader::default() }));
-        let elsewhere = elsewhere(member, self.tables(member)?, &table);
+        let elsewhere = elsewhere(&member.settings, self.tables(member)?, &table);
         let elsewhere = Some(elsewhere).filter(|names| !names.is_empty() && !self.lacks_schema(member));
         let items = elsewhere.map(|names| Item::Event(Event::Partial(names))).into_iter().collect();
         if departure.is_some() || self.lacks_schema(member) {
-            return Ok(self.deliver(member, items));
+            return Ok(self.deliver(&member.tables, items));
         }
         self.held = Some(rows::held(member, table, SqlKey::SCHEMA, items));
         Ok(self.release_records(member))
@@ -156,7 +162,7 @@ impl Feed {
     fn commit_state(&self, member: &Member, table: &str, dot: Dot) -> Result<CommitState, FeedError> {
         if self.cursor.lacks_database() {
             // Its writer may have learned the outcome of a move before this node.
-            let waits = is_importing(member, self.cursor.table.as_bytes());
+            let waits = is_importing(&member.tables, self.cursor.table.as_bytes());
             return Ok(if waits { CommitState::Pending } else { CommitState::Discarded });
         }
         Ok(match Departure::after(member, &self.cursor)? {
@@ -183,7 +189,7 @@ impl Feed {
             if let Some((_, previous)) = reader.undo.take_if(|(last, _)| *last == entry.dot) {
                 reader.change_descriptors(previous);
                 reader.decoded.clear();
-                self.journal = JournalReader::after(member, &reader.taken);
+                self.journal = JournalReader::after(&member.replicator, &member.write_path.journal, &reader.taken);
                 return Ok(Step::Read);
             }
         }
@@ -196,7 +202,7 @@ impl Feed {
     /// Passes on the decoded entries up to the first that a failover could still discard.
     fn take_committed(&mut self, member: &Member, reader: &mut SqlReader) -> Result<Step, FeedError> {
         let excluded =
-            partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| !is_held(member, table));
+            partitions(self.tables(member)?, &self.cursor.table).filter(|(_, table)| !is_held(&member.settings, table));
         let excluded: Vec<u8> = excluded.map(|(number, _)| number).collect();
         while self.cursor.due_slot_change(&member.tables, &reader.taken).is_none()
             && let Some((entry, mut writes)) = reader.decoded.pop_front()
@@ -250,7 +256,7 @@ impl Feed {
                     return if items.is_empty() {
                         self.read_overlay(member, reader, source)
                     } else {
-                        Ok(self.deliver(member, items))
+                        Ok(self.deliver(&member.tables, items))
                     };
                 }
                 // The rows have left the shard, and the next one sends them.
@@ -259,7 +265,7 @@ impl Feed {
                     // A page depends on the cursor, so the items before it are delivered first.
                     let page = items.is_empty().then(|| self.read_page(member, &reader.database, *source, &scan));
                     tasks.push_front(scan);
-                    return Ok(page.unwrap_or_else(|| self.deliver(member, items)));
+                    return Ok(page.unwrap_or_else(|| self.deliver(&member.tables, items)));
                 }
                 None => {
                     items.push(Item::Advance(match *source {
@@ -270,7 +276,7 @@ impl Feed {
                 }
             }
         }
-        Ok(self.deliver(member, items))
+        Ok(self.deliver(&member.tables, items))
     }
 
     /// Continues the first task, which stands for rows of a large commit.
@@ -293,7 +299,7 @@ impl Feed {
         if reader.overlay.take_if(|blocks| blocks.rows.is_empty() && blocks.is_complete).is_some() {
             items.push(Item::Advance(place.advance(source)));
         }
-        Ok(self.deliver(member, items))
+        Ok(self.deliver(&member.tables, items))
     }
 
     /// Reads rows of a snapshot. A row that a later entry has written may need a later schema, and comes as a change.
@@ -303,10 +309,11 @@ impl Feed {
         }
         let (table, map) = (sql_partition_table(database, scan.place.partition()), SqlKey::Map(scan.table.map));
         let reached = Place::reached(&self.cursor, source).filter(|place| *place >= scan.place.at_row(0));
-        let (rows, last) = match rows::page(member, &map.in_table(&table), reached.map_or(0, |place| place.row + 1)) {
-            Ok(page) => page,
-            Err(error) => return Step::Waiting(error.to_string()),
-        };
+        let (rows, last) =
+            match rows::page(&member.records, &map.in_table(&table), reached.map_or(0, |place| place.row + 1)) {
+                Ok(page) => page,
+                Err(error) => return Step::Waiting(error.to_string()),
+            };
         let is_due = |dot: Dot| self.cursor.passed.covers(dot) || source == Source::Op(dot, 0);
         let step_to = |row| Item::Advance(scan.place.at_row(row).advance(source));
         let mut items = Vec::new();
@@ -317,7 +324,7 @@ impl Feed {
         items.push(step_to(last));
         self.backlog_end = self.backlog_end.map(|_| member.appended());
         self.held = Some(rows::held(member, table, map, items));
-        self.deliver(member, Vec::new())
+        self.deliver(&member.tables, Vec::new())
     }
 }
 
@@ -332,12 +339,12 @@ pub(super) fn partitions<'a>(tables: &'a Tables, name: &'a str) -> impl Iterator
 }
 
 /// The tables of the partitions that this region does not store.
-pub(super) fn elsewhere(member: &Member, tables: &Tables, name: &str) -> Vec<String> {
-    partitions(tables, name).filter(|(_, it)| !is_held(member, it)).map(|(_, it)| it.name.clone()).collect()
+pub(super) fn elsewhere(settings: &Settings, tables: &Tables, name: &str) -> Vec<String> {
+    partitions(tables, name).filter(|(_, it)| !is_held(settings, it)).map(|(_, it)| it.name.clone()).collect()
 }
 
-fn is_held(member: &Member, table: &Table) -> bool {
-    table.is_held_in(&member.settings.region)
+fn is_held(settings: &Settings, table: &Table) -> bool {
+    table.is_held_in(&settings.region)
 }
 
 fn check_exists(writes: &Writes) -> Result<(), FeedError> {

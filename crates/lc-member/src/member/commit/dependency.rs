@@ -9,6 +9,7 @@ use lc_db::{AckRequirement, Error};
 use lc_policy::{DiscardedRange, Tables, Writers};
 use parking_lot::Mutex;
 
+use super::Commits;
 use super::touched::{ObservedRows, Touched};
 use crate::member::Member;
 
@@ -61,13 +62,53 @@ impl Dependency {
     }
 }
 
+impl Commits {
+    pub(super) fn is_reached(&self, tables: &Tables, table: &str, dot: Dot) -> bool {
+        dot.seq <= self.reached(tables, table, dot.replica)
+    }
+
+    /// The state of any node's write to a table. In a table that is not guarded, a write is never pending.
+    pub(crate) fn commit_state(&self, tables: &Tables, table: &str, dot: Dot) -> CommitState {
+        if discards(tables, table).iter().any(|range| range.has(dot)) {
+            return CommitState::Discarded;
+        }
+        if self.is_reached(tables, table, dot) { CommitState::Committed } else { CommitState::Pending }
+    }
+
+    /// The dependency of a notification about an entry.
+    pub(crate) fn dependency_on_entry(&self, tables: &Arc<Tables>, entry: &Entry) -> Dependency {
+        let mut dependency = Dependency::default();
+        let guard = |table: &str| self.guards.get_key_value(table).map(|(table, _)| table);
+        for key in entry.ops.iter().filter_map(Op::key).filter(|_| !self.guards.is_empty()) {
+            if let Some(table) = entry.anchor().and_then(guard).or_else(|| guard(&tables.of_key(key).name)) {
+                dependency.add(table, entry.dot);
+            }
+        }
+        // A large entry's notifications follow its last slice, and a failover may have come first.
+        let is_discarded =
+            |(table, dot): &(Arc<str>, Dot)| self.commit_state(tables, table, *dot) == CommitState::Discarded;
+        dependency.is_discarded = dependency.writes.iter().any(is_discarded);
+        under_present_tables(tables, dependency)
+    }
+
+    /// An empty record of the keys that a command reads.
+    pub(crate) fn new_touched(&self) -> Touched {
+        Touched { includes_unguarded: self.has_unguarded_writes(), ..Touched::default() }
+    }
+
+    /// The part of a command's dependency that its reply waits for. This node's entries after `before` are the
+    /// command's own: they wait for the `ack` of the request instead, unless holders of read leases must have them.
+    pub(crate) fn without_own_writes(&self, mut dependency: Dependency, before: Dot) -> Dependency {
+        let is_own = |dot: &Dot| dot.replica == before.replica && dot.seq > before.seq;
+        dependency.writes.retain(|(table, dot)| !is_own(dot) || self.has_leases(table));
+        dependency
+    }
+}
+
 impl Member {
     /// The state of any node's write to a table. In a table that is not guarded, a write is never pending.
     pub fn commit_state(&self, table: &str, dot: Dot) -> CommitState {
-        if discards(&self.tables, table).iter().any(|range| range.has(dot)) {
-            return CommitState::Discarded;
-        }
-        if self.is_reached(table, dot) { CommitState::Committed } else { CommitState::Pending }
+        self.commits.commit_state(&self.tables, table, dot)
     }
 
     /// The state of the writes of a dependency: discarded if one may be, and committed once all are.
@@ -83,19 +124,10 @@ impl Member {
         if dependency.is_discarded || dependency.writes.iter().any(is_discarded) {
             return CommitState::Discarded;
         }
-        match dependency.writes.iter().all(|(table, dot)| self.is_reached(table, *dot)) {
+        match dependency.writes.iter().all(|(table, dot)| self.commits.is_reached(&self.tables, table, *dot)) {
             true => CommitState::Committed,
             false => CommitState::Pending,
         }
-    }
-
-    /// The sequence number up to which every write of a replica to a table is committed or known to be discarded.
-    pub(crate) fn committed_upto(&self, table: &str, replica: lc_core::ReplicaId) -> u64 {
-        self.commits.reached(&self.tables, table, replica)
-    }
-
-    pub(super) fn is_reached(&self, table: &str, dot: Dot) -> bool {
-        dot.seq <= self.commits.reached(&self.tables, table, dot.replica)
     }
 
     /// The uncommitted writes that the rows of these keys include; no keys stand for all.
@@ -103,7 +135,7 @@ impl Member {
         if self.is_all_committed() {
             Dependency::default()
         } else {
-            self.dependency_of(&self.new_touched().with(&self.tables, keys))
+            self.dependency_of(&self.commits.new_touched().with(&self.tables, keys))
         }
     }
 
@@ -124,29 +156,14 @@ impl Member {
 
     /// Like [`Member::dependency_on`], for a read on a snapshot, which may also use other keys of the same tables.
     pub(crate) fn dependency_on_tables(&self, keys: &[&[u8]]) -> Dependency {
-        self.dependency_of(&self.new_touched().with(&self.tables, keys).whole_tables())
-    }
-
-    /// The dependency of a notification about an entry.
-    pub(crate) fn dependency_on_entry(&self, entry: &Entry) -> Dependency {
-        let mut dependency = Dependency::default();
-        let guard = |table: &str| self.commits.guards.get_key_value(table).map(|(table, _)| table);
-        for key in entry.ops.iter().filter_map(Op::key).filter(|_| !self.commits.guards.is_empty()) {
-            if let Some(table) = entry.anchor().and_then(guard).or_else(|| guard(&self.tables.of_key(key).name)) {
-                dependency.add(table, entry.dot);
-            }
-        }
-        // A large entry's notifications follow its last slice, and a failover may have come first.
-        let is_discarded = |(table, dot): &(Arc<str>, Dot)| self.commit_state(table, *dot) == CommitState::Discarded;
-        dependency.is_discarded = dependency.writes.iter().any(is_discarded);
-        self.under_present_tables(dependency)
+        self.dependency_of(&self.commits.new_touched().with(&self.tables, keys).whole_tables())
     }
 
     /// True if the rows contain no write that is uncommitted or discarded.
     fn is_all_committed(&self) -> bool {
         self.commits.guards.is_empty()
             || self.commits.uncommitted.is_empty()
-                && !self.has_unguarded_writes()
+                && !self.commits.has_unguarded_writes()
                 && self.state_transfer.is_even()
                 && self.has_rolled_back()
     }
@@ -174,12 +191,8 @@ impl Member {
             dependency.add(table, dot);
             dependency.is_discarded |= !has_rolled_back;
         }
-        dependency.writes.retain(|(table, dot)| !self.is_reached(table, *dot));
-        self.under_present_tables(dependency)
-    }
-
-    pub(super) fn under_present_tables(&self, dependency: Dependency) -> Dependency {
-        Dependency { tables: (!dependency.is_empty()).then(|| self.tables.clone()), ..dependency }
+        dependency.writes.retain(|(table, dot)| !self.commits.is_reached(&self.tables, table, *dot));
+        under_present_tables(&self.tables, dependency)
     }
 
     /// The records, wrapped so that they note the keys that a read uses. `None`: all writes are committed.
@@ -188,13 +201,8 @@ impl Member {
         if self.is_all_committed() {
             return None;
         }
-        let declared = Touched { is_all: false, ..self.new_touched().with(&self.tables, keys) };
+        let declared = Touched { is_all: false, ..self.commits.new_touched().with(&self.tables, keys) };
         Some(ObservedRows { records: &self.records, touched: RefCell::new(declared) })
-    }
-
-    /// An empty record of the keys that a command reads.
-    pub(crate) fn new_touched(&self) -> Touched {
-        Touched { includes_unguarded: self.has_unguarded_writes(), ..Touched::default() }
     }
 
     /// Runs a command that has the member to itself, and records the keys that it reads.
@@ -202,17 +210,9 @@ impl Member {
         if !self.tables.has_primaries() {
             return (run(self), Touched::default());
         }
-        self.records.observed = Some(Mutex::new(self.new_touched()));
+        self.records.observed = Some(Mutex::new(self.commits.new_touched()));
         let outcome = run(self);
         (outcome, self.records.observed.take().map(Mutex::into_inner).unwrap_or_default())
-    }
-
-    /// The part of a command's dependency that its reply waits for. This node's entries after `before` are the
-    /// command's own: they wait for the `ack` of the request instead, unless holders of read leases must have them.
-    pub(crate) fn without_own_writes(&self, mut dependency: Dependency, before: Dot) -> Dependency {
-        let is_own = |dot: &Dot| dot.replica == before.replica && dot.seq > before.seq;
-        dependency.writes.retain(|(table, dot)| !is_own(dot) || self.commits.has_leases(table));
-        dependency
     }
 
     /// Whether a request asks for more copies than the commit rules of its keys, and this node's last entry lacks them.
@@ -243,4 +243,8 @@ impl Member {
 
 fn discards<'a>(tables: &'a Tables, table: &str) -> &'a [DiscardedRange] {
     tables.homes().discards.get(table).map_or(&[], Vec::as_slice)
+}
+
+pub(super) fn under_present_tables(tables: &Arc<Tables>, dependency: Dependency) -> Dependency {
+    Dependency { tables: (!dependency.is_empty()).then(|| tables.clone()), ..dependency }
 }

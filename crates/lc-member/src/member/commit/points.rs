@@ -12,9 +12,14 @@ use std::collections::BTreeMap;
 
 use lc_core::{Dot, Level, NodeId, ReplicaId, VersionVector};
 use lc_db::is_among;
-use lc_policy::Copies;
+use lc_policy::{Copies, Tables};
+use lc_repl::Replicator;
 
+use super::Commits;
+use crate::Settings;
 use crate::member::Member;
+use crate::member::ack_waiters::is_whole_at;
+use crate::member::slices::batches::Received;
 use crate::wire::CommitRule;
 
 /// The commit points under one rule. They never decrease.
@@ -34,25 +39,29 @@ struct Holder<'a> {
     have: VersionVector,
 }
 
-impl Member {
+impl Settings {
     /// True if this node may rely on its own count of other nodes' entries. Below level 13 no node reports its commit
     /// points.
-    pub(super) fn can_count_for_others(&self) -> bool {
-        self.settings.peers.len() < PEERS_FOR_EXCLUSION || self.tables.level() < Level::CONSENSUS
+    pub(super) fn can_count_for_others(&self, tables: &Tables) -> bool {
+        self.peers.len() < PEERS_FOR_EXCLUSION || tables.level() < Level::CONSENSUS
     }
+}
 
+impl Commits {
     /// Whether an entry of this node has so many copies that no failover of a table can discard it any more. Unlike a
     /// commit, this does not wait for read leases.
-    pub(crate) fn outlasts_failover(&self, table: &str, seq: u64) -> bool {
-        let points = self.commits.guards.get(table).and_then(|guard| self.commits.points.get(&guard.rule));
-        self.is_reached(table, Dot::new(self.me, seq))
-            || points.is_some_and(|points| seq <= points.counted.get(self.me))
+    pub(crate) fn outlasts_failover(&self, tables: &Tables, me: ReplicaId, table: &str, seq: u64) -> bool {
+        let points = self.guards.get(table).and_then(|guard| self.points.get(&guard.rule));
+        self.is_reached(tables, table, Dot::new(me, seq)) || points.is_some_and(|points| seq <= points.counted.get(me))
     }
+}
 
+impl Member {
     /// Advances the commit points by the vectors that this node knows.
     pub(super) fn count_copies(&mut self) {
         let mut all = std::mem::take(&mut self.commits.points);
-        let (holders, mut replicas) = (self.holders_of_entries(), VersionVector::new());
+        let (holders, mut replicas) =
+            (holders_of_entries(&self.settings, &self.tables, &self.replicator), VersionVector::new());
         holders.iter().for_each(|holder| replicas.merge(&holder.have));
         for (rule, points) in &mut all {
             for (replica, last) in replicas.iter() {
@@ -64,21 +73,6 @@ impl Member {
             }
         }
         self.commits.points = all;
-    }
-
-    fn holders_of_entries(&self) -> Vec<Holder<'_>> {
-        // A peer that knows of a later failover skips the discarded entries, and would seem to have them.
-        let views = self.replicator.peers().filter(|(_, view)| self.is_whole_at(view));
-        let mut vectors: BTreeMap<NodeId, VersionVector> = views.map(|(node, view)| (node, view.have)).collect();
-        let settings = &self.settings;
-        let (node, zone, have) = (settings.node, Some(settings.zone.as_str()), self.replicator.durable().clone());
-        let peers = settings.peers.iter().map(|peer| Holder {
-            node: peer.node,
-            region: &peer.region,
-            zone: peer.zone.as_deref(),
-            have: vectors.remove(&peer.node).unwrap_or_default(),
-        });
-        peers.chain([Holder { node, region: &settings.region, zone, have }]).collect()
     }
 
     /// The last entry of a replica that is certainly committed, and the last one that has enough copies.
@@ -95,7 +89,7 @@ impl Member {
             // A node sends only entries that are durable there.
             node if node == origin && !is_own && !is_final => u64::MAX,
             // The fence's report may lack entries that a state transfer has brought since.
-            node if node == self.settings.node && !is_final && self.is_fenced(origin) => 0,
+            node if node == self.settings.node && !is_final && self.failover.is_fenced(&self.tables, origin) => 0,
             _ => holder.have.get(replica),
         };
         let holders = || holders.iter().filter(|holder| is_among(&rule.among, holder.region));
@@ -112,9 +106,9 @@ impl Member {
         };
         let everywhere = holders().map(last_at).min().unwrap_or(0).min(counted);
         let certain = match (is_own, rule.has_leases) {
-            (true, true) => as_required.min(self.reached_by_lease_holders(rule)),
+            (true, true) => as_required.min(self.commits.reached_by_lease_holders(&self.settings, rule)),
             _ if is_final && outlives_leases => counted,
-            (_, false) if self.can_count_for_others() => counted,
+            (_, false) if self.settings.can_count_for_others(&self.tables) => counted,
             (true, false) => as_required,
             (false, _) => 0,
         };
@@ -133,6 +127,24 @@ fn reached_in<'a>(count: usize, copies: impl Iterator<Item = (&'a str, u64)>) ->
 
 /// A primary with fewer peers excludes none of them.
 const PEERS_FOR_EXCLUSION: usize = 3;
+
+fn holders_of_entries<'a>(
+    settings: &'a Settings,
+    tables: &'a Tables,
+    replicator: &'a Replicator<Received>,
+) -> Vec<Holder<'a>> {
+    // A peer that knows of a later failover skips the discarded entries, and would seem to have them.
+    let views = replicator.peers().filter(|(_, view)| is_whole_at(tables, view));
+    let mut vectors: BTreeMap<NodeId, VersionVector> = views.map(|(node, view)| (node, view.have)).collect();
+    let (node, zone, have) = (settings.node, Some(settings.zone.as_str()), replicator.durable().clone());
+    let peers = settings.peers.iter().map(|peer| Holder {
+        node: peer.node,
+        region: &peer.region,
+        zone: peer.zone.as_deref(),
+        have: vectors.remove(&peer.node).unwrap_or_default(),
+    });
+    peers.chain([Holder { node, region: &settings.region, zone, have }]).collect()
+}
 
 #[cfg(test)]
 mod tests {

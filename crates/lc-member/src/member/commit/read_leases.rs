@@ -14,9 +14,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use lc_core::{NodeId, VersionVector};
 use lc_db::{LockMode, is_among, needs_read_locks, primary_of};
-use lc_policy::{Ack, Primary};
+use lc_policy::{Ack, Primary, Tables};
 use lc_repl::Time;
 
+use super::Commits;
+use crate::Settings;
 use crate::member::Member;
 use crate::wire::{CommitRule, ReadGrant};
 
@@ -125,29 +127,47 @@ fn is_valid(grant: &ReadGrant, now: Time) -> bool {
     now < Time::from_nanos(grant.request.1) + LEASE
 }
 
+impl Commits {
+    fn has_leased_table(&self, settings: &Settings, tables: &Tables, primary: NodeId, reader_region: &str) -> bool {
+        let leased = self.guards.iter().filter(|(_, guard)| guard.rule.has_leases);
+        leased.filter_map(|(name, _)| tables.named(name)).any(|table| {
+            table.is_held_in(reader_region)
+                && tables.homes().is_primary(&table.name, &table.policy, settings.region_of(tables, primary), primary)
+        })
+    }
+
+    /// Whether a node is a primary of a table with `ack=leases` that this region stores.
+    pub(super) fn wants_read_lease_of(&self, settings: &Settings, tables: &Tables, node: NodeId) -> bool {
+        self.has_leased_table(settings, tables, node, &settings.region)
+    }
+
+    /// The last own entry that every possible holder of a read lease has, among the regions of a rule.
+    pub(super) fn reached_by_lease_holders(&self, settings: &Settings, rule: &CommitRule) -> u64 {
+        let leases = &self.leases;
+        let peers = settings.peers.iter().filter(|peer| is_among(&rule.among, &peer.region));
+        let granted = leases.holders.iter().filter(|(_, holder)| !holder.grants.is_empty()).map(|(node, _)| *node);
+        // A node that was removed, or whose region has lost the table, may not know that yet.
+        let is_left_over = |node: &NodeId| !leases.knows_holders() || settings.left.contains(node);
+        let nodes = peers.map(|peer| peer.node).chain(granted.filter(is_left_over));
+        nodes.map(|node| leases.reached_by(node)).min().unwrap_or(u64::MAX)
+    }
+}
+
 impl Member {
     /// Whether this node may serve a strong read of these keys under a read lease.
     pub(crate) fn holds_read_lease(&self, keys: &[&[u8]]) -> bool {
         let Ok(Primary::Node(primary, _)) = primary_of(&self.tables, keys) else { return false };
         keys.iter().all(|key| self.tables.of_key(key).policy.ack == Ack::Leases && self.is_ready(key))
-            && self.commits.leases.holds(self.last_time(), primary, self.tables.version, self.replicator.applied())
+            && self.commits.leases.holds(
+                self.failover.last_time(),
+                primary,
+                self.tables.version,
+                self.replicator.applied(),
+            )
             && !needs_read_locks(&self.tables, keys)
             && self.readable().is_ok()
             && self.beyond(keys).is_none()
             && self.check_unlocked(keys, LockMode::Shared).is_ok()
-    }
-
-    /// Whether a node is a primary of a table with `ack=leases` that this region stores.
-    pub(super) fn wants_read_lease_of(&self, node: NodeId) -> bool {
-        self.has_leased_table(node, &self.settings.region)
-    }
-
-    fn has_leased_table(&self, primary: NodeId, reader_region: &str) -> bool {
-        let leased = self.commits.guards.iter().filter(|(_, guard)| guard.rule.has_leases);
-        leased.filter_map(|(name, _)| self.tables.named(name)).any(|table| {
-            table.is_held_in(reader_region)
-                && self.tables.homes().is_primary(&table.name, &table.policy, self.region_of(primary), primary)
-        })
     }
 
     /// Answers a request for a read lease.
@@ -155,24 +175,14 @@ impl Member {
         self.note_time(now);
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.readable().is_ok();
-        let may_grant =
-            knows_last && self.holds_lease() && self.has_leased_table(self.settings.node, self.region_of(to));
+        let may_grant = knows_last
+            && self.failover.holds_lease()
+            && self.commits.has_leased_table(&self.settings, &self.tables, self.settings.node, self.region_of(to));
         if !may_grant || !self.commits.leases.grant(now, to, self.write_path.last_seq) {
             return None;
         }
         let after = self.replicator.applied().iter().filter(|(replica, _)| replica.node() == self.settings.node);
         Some(ReadGrant { request, after: after.collect(), version: self.tables.version })
-    }
-
-    /// The last own entry that every possible holder of a read lease has, among the regions of a rule.
-    pub(super) fn reached_by_lease_holders(&self, rule: &CommitRule) -> u64 {
-        let leases = &self.commits.leases;
-        let peers = self.settings.peers.iter().filter(|peer| is_among(&rule.among, &peer.region));
-        let granted = leases.holders.iter().filter(|(_, holder)| !holder.grants.is_empty()).map(|(node, _)| *node);
-        // A node that was removed, or whose region has lost the table, may not know that yet.
-        let is_left_over = |node: &NodeId| !leases.knows_holders() || self.settings.left.contains(node);
-        let nodes = peers.map(|peer| peer.node).chain(granted.filter(is_left_over));
-        nodes.map(|node| leases.reached_by(node)).min().unwrap_or(u64::MAX)
     }
 }
 

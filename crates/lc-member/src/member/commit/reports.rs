@@ -35,7 +35,10 @@ impl Member {
         let peers = self.settings.peers.iter().map(|peer| peer.node);
         for to in peers.filter(|to| (has_points || unacknowledged.contains(to)) && self.replicator.is_up(*to)) {
             let points = self.commits.points.iter().filter(|_| has_points);
-            let (replica, wants_lease) = (self.tables.homes().replica_of(to), self.wants_read_lease_of(to));
+            let (replica, wants_lease) = (
+                self.tables.homes().replica_of(to),
+                self.commits.wants_read_lease_of(&self.settings, &self.tables, to),
+            );
             let report = CommitReport {
                 placement: self.tables.placement_version(),
                 points: points.map(|(rule, points)| (rule.clone(), points.certain.clone())).collect(),

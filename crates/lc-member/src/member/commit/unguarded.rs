@@ -16,12 +16,15 @@ use lc_core::{Dot, Level, NodeId};
 use lc_crdt::{Address, Entry, Kind, Op};
 use lc_db::{Error, KeyUses};
 use lc_journal::Position;
-use lc_policy::{KeyClass, Writers, sql_database};
+use lc_policy::{KeyClass, Tables, Writers, sql_database};
 
+use super::dependency::under_present_tables;
 use super::touched::Touched;
 use super::uncommitted::Uncommitted;
-use super::{CommitState, Dependency};
+use super::{CommitState, Commits, Dependency};
+use crate::Settings;
 use crate::member::Member;
+use crate::member::storage::records::Records;
 use crate::unsynced::key_hash;
 
 #[derive(Default)]
@@ -67,30 +70,16 @@ impl Unguarded {
     }
 }
 
-impl Member {
-    /// Whether any `writers=any` key has a write of an uncommitted transaction.
-    pub(in crate::member) fn has_unguarded_writes(&self) -> bool {
-        !self.commits.unguarded.writes.is_empty()
-    }
-
-    /// Whether this key is such a key.
-    pub(in crate::member) fn has_unguarded_write(&self, key: &[u8]) -> bool {
-        self.has_unguarded_writes() && self.is_listed(key, key_hash(key))
-    }
-
-    fn is_listed(&self, key: &[u8], hash: u64) -> bool {
-        self.commits.unguarded.writes.last_writes(&self.tables.of_key(key).name, Some(hash)).next().is_some()
-    }
-
+impl Commits {
     /// Records the `writers=any` keys and SQL partitions of an applied entry, if it is a transaction over several primaries.
-    pub(super) fn note_unguarded(&mut self, entry: &Entry) {
-        let Some((anchor, _)) = entry.anchor().and_then(|anchor| self.commits.guards.get_key_value(anchor)) else {
+    pub(super) fn note_unguarded(&mut self, tables: &Tables, entry: &Entry) {
+        let Some((anchor, _)) = entry.anchor().and_then(|anchor| self.guards.get_key_value(anchor)) else {
             return;
         };
-        let Unguarded { writes, of_partitions, .. } = &mut self.commits.unguarded;
+        let Unguarded { writes, of_partitions, .. } = &mut self.unguarded;
         for ops in lc_crdt::key_runs(&entry.ops) {
             let Some(key) = ops[0].key().filter(|_| !matches!(ops, [Op::Answered { .. }])) else { continue };
-            let table = self.tables.of_key(key);
+            let table = tables.of_key(key);
             if sql_database(&table.name).is_some() && table.name != **anchor {
                 of_partitions.changed_all((&table.name.as_str().into(), anchor), entry.dot);
             }
@@ -105,22 +94,22 @@ impl Member {
         }
     }
 
-    /// Refuses the ops of an observed write if they may contain data of an uncommitted transaction. Otherwise the reply no
-    /// longer depends on the keys from which the write has popped, because a failed reply would lose committed elements.
-    pub(in crate::member) fn check_sources(&mut self, ops: &[Op], uses: &KeyUses) -> Result<(), Error> {
-        let Some(mut observed) = self.records.observed.take() else { return Ok(()) };
-        let (touched, independent) = (observed.get_mut(), self.independent_keys(ops, uses));
-        let outcome = self.check_sources_among(ops, touched, &independent);
-        let popped: BTreeSet<u64> = hashes(&uses.popped).filter(|hash| independent.contains(hash)).collect();
-        touched.keys.retain(|(table, key)| {
-            table.policy.writers != Writers::Any || !key.is_some_and(|key| popped.contains(&key))
-        });
-        self.records.observed = Some(observed);
-        outcome
+    /// Whether any `writers=any` key has a write of an uncommitted transaction.
+    pub(in crate::member) fn has_unguarded_writes(&self) -> bool {
+        !self.unguarded.writes.is_empty()
+    }
+
+    fn is_listed(&self, tables: &Tables, key: &[u8], hash: u64) -> bool {
+        self.unguarded.writes.last_writes(&tables.of_key(key).name, Some(hash)).next().is_some()
+    }
+
+    /// Whether this key is such a key.
+    pub(in crate::member) fn has_unguarded_write(&self, tables: &Tables, key: &[u8]) -> bool {
+        self.has_unguarded_writes() && self.is_listed(tables, key, key_hash(key))
     }
 
     /// The hashes of the keys whose uncommitted data cannot have got into the ops.
-    fn independent_keys(&self, ops: &[Op], uses: &KeyUses) -> BTreeSet<u64> {
+    fn independent_keys(&self, tables: &Tables, ops: &[Op], uses: &KeyUses) -> BTreeSet<u64> {
         let popped: BTreeSet<u64> = hashes(&uses.popped).collect();
         let deleted: BTreeSet<u64> = hashes(&uses.deleted).collect();
         let is_dependent = |op: &&Op| match op {
@@ -129,13 +118,63 @@ impl Member {
             // A key that seems empty or expired gets this op too, which would remove whatever a rollback brings back.
             Op::Delete { key, resets } => !resets.is_empty() || !deleted.contains(&key_hash(key)),
             Op::PutOver { .. } | Op::Collapse { .. } => true,
-            Op::Remove { at, .. } => popped.contains(&key_hash(&at.key)) && self.is_listed(&at.key, element_hash(at)),
+            Op::Remove { at, .. } => {
+                popped.contains(&key_hash(&at.key)) && self.is_listed(tables, &at.key, element_hash(at))
+            }
             Op::RemoveSpan { key, .. } => popped.contains(&key_hash(key)),
             _ => false,
         };
         let of_ops = ops.iter().filter(is_dependent).filter_map(Op::key).map(|key| key_hash(key));
         let dependent: BTreeSet<u64> = of_ops.chain(hashes(&uses.read)).collect();
         hashes(&uses.blind).chain(hashes(&uses.popped)).filter(|hash| !dependent.contains(hash)).collect()
+    }
+
+    /// Takes the reason of the last refusal by [`Member::check_sources`].
+    pub(in crate::member) fn take_awaited_writes(&mut self) -> Option<AwaitedWrites> {
+        self.unguarded.refusal.take()
+    }
+
+    /// The list of uncommitted writes that goes with records for a peer, which does not get their entries.
+    pub(in crate::member) fn unguarded_writes_for(&self, settings: &Settings, tables: &Tables, peer: NodeId) -> Bytes {
+        let is_received =
+            |name: &str| tables.named(name).is_some_and(|it| it.receives(settings.region_of(tables, peer)));
+        let can_list = tables.level() >= Level::LIFECYCLE;
+        self.unguarded.encode(|table| can_list && is_received(table), SENT_WRITES_MAX).into()
+    }
+
+    /// Adds the list that has come with a peer's records.
+    pub(in crate::member) fn note_unguarded_writes(&mut self, list: Bytes) -> Result<(), Malformed> {
+        let Unguarded { writes, of_partitions, .. } = &mut self.unguarded;
+        let added = writes.add_encoded(list);
+        writes.move_to(of_partitions, |table| sql_database(table).is_some());
+        added
+    }
+
+    /// Adds the list of uncommitted writes to the next flush, for a node that restarts.
+    pub(in crate::member) fn store_unguarded(&mut self, tables: &Tables, records: &mut Records) {
+        let unguarded = &mut self.unguarded;
+        if unguarded.is_empty() && !unguarded.has_row || tables.level() < Level::LIFECYCLE {
+            return;
+        }
+        unguarded.has_row = !unguarded.is_empty();
+        let row = [&[VERSION][..], &unguarded.encode(|_| true, STORED_WRITES_MAX)].concat();
+        records.table.put(Bytes::from_static(WRITES_ROW), unguarded.has_row.then(|| row.into()));
+    }
+}
+
+impl Member {
+    /// Refuses the ops of an observed write if they may contain data of an uncommitted transaction. Otherwise the reply no
+    /// longer depends on the keys from which the write has popped, because a failed reply would lose committed elements.
+    pub(in crate::member) fn check_sources(&mut self, ops: &[Op], uses: &KeyUses) -> Result<(), Error> {
+        let Some(mut observed) = self.records.observed.take() else { return Ok(()) };
+        let (touched, independent) = (observed.get_mut(), self.commits.independent_keys(&self.tables, ops, uses));
+        let outcome = self.check_sources_among(ops, touched, &independent);
+        let popped: BTreeSet<u64> = hashes(&uses.popped).filter(|hash| independent.contains(hash)).collect();
+        touched.keys.retain(|(table, key)| {
+            table.policy.writers != Writers::Any || !key.is_some_and(|key| popped.contains(&key))
+        });
+        self.records.observed = Some(observed);
+        outcome
     }
 
     /// Refuses ops that were computed from the touched keys, unless those are committed or `independent`.
@@ -150,7 +189,7 @@ impl Member {
             // A failover that discards an entry also discards its origin's later entries with the same anchor.
             let shares_fate = dot.replica == self.me
                 && matches!(ops.first(), Some(Op::Anchor { table }) if &table[..] == ruled_by.as_bytes());
-            let is_final = self.is_reached(ruled_by, dot) && self.has_rolled_back();
+            let is_final = self.commits.is_reached(&self.tables, ruled_by, dot) && self.has_rolled_back();
             if !shares_fate && !is_final && !key.is_some_and(|key| independent.contains(&key)) {
                 dependency.add(ruled_by, dot);
                 own_keys.extend(key.filter(|_| dot.replica == self.me));
@@ -159,45 +198,14 @@ impl Member {
         if dependency.is_empty() {
             return Ok(());
         }
-        let dependency = self.under_present_tables(dependency);
+        let dependency = under_present_tables(&self.tables, dependency);
         self.commits.unguarded.refusal = Some(AwaitedWrites { dependency, own_keys });
         Err(Error::NoHome(UNCOMMITTED.to_owned()))
-    }
-
-    /// Takes the reason of the last refusal by [`Member::check_sources`].
-    pub(in crate::member) fn take_awaited_writes(&mut self) -> Option<AwaitedWrites> {
-        self.commits.unguarded.refusal.take()
     }
 
     /// Whether these writes are committed, or rolled back.
     pub(in crate::member) fn are_final(&self, awaited: &AwaitedWrites) -> bool {
         self.state_of(&awaited.dependency) != CommitState::Pending && self.has_rolled_back()
-    }
-
-    /// The list of uncommitted writes that goes with records for a peer, which does not get their entries.
-    pub(in crate::member) fn unguarded_writes_for(&self, peer: NodeId) -> Bytes {
-        let is_received = |name: &str| self.tables.named(name).is_some_and(|it| it.receives(self.region_of(peer)));
-        let can_list = self.tables.level() >= Level::LIFECYCLE;
-        self.commits.unguarded.encode(|table| can_list && is_received(table), SENT_WRITES_MAX).into()
-    }
-
-    /// Adds the list that has come with a peer's records.
-    pub(in crate::member) fn note_unguarded_writes(&mut self, list: Bytes) -> Result<(), Malformed> {
-        let Unguarded { writes, of_partitions, .. } = &mut self.commits.unguarded;
-        let added = writes.add_encoded(list);
-        writes.move_to(of_partitions, |table| sql_database(table).is_some());
-        added
-    }
-
-    /// Adds the list of uncommitted writes to the next flush, for a node that restarts.
-    pub(in crate::member) fn store_unguarded(&mut self) {
-        let unguarded = &mut self.commits.unguarded;
-        if unguarded.is_empty() && !unguarded.has_row || self.tables.level() < Level::LIFECYCLE {
-            return;
-        }
-        unguarded.has_row = !unguarded.is_empty();
-        let row = [&[VERSION][..], &unguarded.encode(|_| true, STORED_WRITES_MAX)].concat();
-        self.records.table.put(Bytes::from_static(WRITES_ROW), unguarded.has_row.then(|| row.into()));
     }
 
     /// Finds the writes again after a restart. The entries from `flushed` on came after the last flush.
@@ -206,7 +214,7 @@ impl Member {
         if let Ok(Some(row)) = self.records.table.get(WRITES_ROW) {
             self.commits.unguarded.has_row = true;
             if row.first() == Some(&VERSION) {
-                let _ = self.note_unguarded_writes(row.slice(1..));
+                let _ = self.commits.note_unguarded_writes(row.slice(1..));
             }
         }
         let mut from = flushed;
@@ -216,7 +224,7 @@ impl Member {
                 entries.extend(Entry::decode(record.payload).ok().filter(|entry| entry.anchor().is_some()));
                 ControlFlow::Continue(())
             });
-            entries.iter().for_each(|entry| self.note_unguarded(entry));
+            entries.iter().for_each(|entry| self.commits.note_unguarded(&self.tables, entry));
             match read {
                 Ok(next) if next > from => from = next,
                 _ => break,

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use lc_core::{Dot, ReplicaId};
 use lc_db::{AckRequirement, Error, Message};
+use lc_policy::Tables;
 use lc_repl::{Input, Time};
 
 use super::{CommitState, Dependency};
+use crate::Settings;
 use crate::member::{Delivered, Member, Settled, Ticket};
 
 /// Items by sequence number and arrival.
@@ -133,7 +135,7 @@ impl Member {
         (dependency, before): (Dependency, Dot),
         ack_requirement: Option<AckRequirement>,
     ) -> Option<Ticket> {
-        let (dot, dependency) = (self.last_dot(), self.without_own_writes(dependency, before));
+        let (dot, dependency) = (self.last_dot(), self.commits.without_own_writes(dependency, before));
         match ack_requirement {
             Some(ack_requirement) => Some(self.hold_then(now, (dot, ack_requirement), dependency)),
             None if dot == before => self.wait_for_commit(now, dependency),
@@ -186,7 +188,7 @@ impl Member {
     /// Counts an element's second pop once both pops are committed.
     pub(crate) fn count_double_pop_after(&mut self, dependency: Dependency, table: String, at_ms: u64) {
         if dependency.is_empty() || self.commits.waiting.message_bytes <= MESSAGE_BYTES_MAX {
-            self.advance_item(self.last_time(), Item { dependency, output: Output::DoublePop(table, at_ms) });
+            self.advance_item(self.failover.last_time(), Item { dependency, output: Output::DoublePop(table, at_ms) });
         }
     }
 
@@ -195,8 +197,10 @@ impl Member {
             return;
         }
         match dependency.writes.first().cloned() {
-            None => self.advance_item(self.last_time(), Item { dependency, output: output(messages) }),
-            Some(_) if self.commits.waiting.message_bytes > MESSAGE_BYTES_MAX => self.count_dropped(messages.len()),
+            None => self.advance_item(self.failover.last_time(), Item { dependency, output: output(messages) }),
+            Some(_) if self.commits.waiting.message_bytes > MESSAGE_BYTES_MAX => {
+                self.exchange.notifier.count_dropped(messages.len())
+            }
             // Queued even if the write is committed, or the messages could overtake those of earlier writes.
             Some(write) => self.commits.waiting.insert(write, Item { dependency, output: output(messages) }),
         }
@@ -212,7 +216,8 @@ impl Member {
     /// Releases an item, fails it, or queues it for its next uncommitted write.
     fn advance_item(&mut self, now: Time, Item { dependency, output }: Item) {
         let state = self.state_of(&dependency);
-        let pending = dependency.writes.iter().find(|(table, dot)| !self.is_reached(table, *dot)).cloned();
+        let pending =
+            dependency.writes.iter().find(|(table, dot)| !self.commits.is_reached(&self.tables, table, *dot)).cloned();
         let is_late = matches!(&output, Output::Reply(reply) if reply.deadline <= now);
         match (output, pending.filter(|_| state == CommitState::Pending)) {
             (output, Some(write)) if !is_late => self.commits.waiting.insert(write, Item { dependency, output }),
@@ -223,30 +228,16 @@ impl Member {
                     (CommitState::Committed, Some(held)) => {
                         Settled::Held(Delivered { waited: held.waited + waited, ..*held })
                     }
-                    (_, written) => Settled::Failed(self.not_committed(pending, waited, written.is_some())),
+                    (_, written) => {
+                        Settled::Failed(not_committed(&self.settings, &self.tables, pending, waited, written.is_some()))
+                    }
                 };
                 self.exchange.requests.settle(reply.ticket, settled);
             }
             _ if state == CommitState::Discarded => {}
-            (Output::Notices(messages), _) => self.notify(messages),
+            (Output::Notices(messages), _) => self.exchange.notifier.notify(messages),
             (Output::Published(messages), _) => self.commits.waiting.published.extend(messages),
-            (Output::DoublePop(table, at_ms), _) => self.add_double_pop(table, at_ms),
-        }
-    }
-
-    /// `pending` is the write that timed out; `None` if a write was discarded.
-    fn not_committed(&self, pending: Option<(Arc<str>, Dot)>, waited: Time, has_written: bool) -> Error {
-        let why = match pending {
-            None => "the reply depends on a write that a failover has discarded".to_owned(),
-            Some((table, dot)) => format!(
-                "table {table}: the reply depends on a write of {} that is not known to be committed after {} ms",
-                self.region_of(dot.replica.node()),
-                waited.as_millis()
-            ),
-        };
-        match has_written {
-            true => Error::Unknown(format!("{why}: the command's own write may have been applied")),
-            false => Error::NoHome(format!("{why}; the command changed nothing, retry")),
+            (Output::DoublePop(table, at_ms), _) => self.exchange.add_double_pop(table, at_ms),
         }
     }
 }
@@ -260,3 +251,25 @@ const MESSAGE_BYTES_MAX: usize = 32 << 20;
 const MESSAGE_OVERHEAD_BYTES: usize = 256;
 /// A check for timeouts visits every item.
 const TIMEOUTS_EVERY: Time = Time::from_millis(50);
+
+/// `pending` is the write that timed out; `None` if a write was discarded.
+fn not_committed(
+    settings: &Settings,
+    tables: &Tables,
+    pending: Option<(Arc<str>, Dot)>,
+    waited: Time,
+    has_written: bool,
+) -> Error {
+    let why = match pending {
+        None => "the reply depends on a write that a failover has discarded".to_owned(),
+        Some((table, dot)) => format!(
+            "table {table}: the reply depends on a write of {} that is not known to be committed after {} ms",
+            settings.region_of(tables, dot.replica.node()),
+            waited.as_millis()
+        ),
+    };
+    match has_written {
+        true => Error::Unknown(format!("{why}: the command's own write may have been applied")),
+        false => Error::NoHome(format!("{why}; the command changed nothing, retry")),
+    }
+}

@@ -9,11 +9,13 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Cause, Handover, Move, PrimaryStep, Table, TemporaryPrimary};
-use lc_repl::{PeerView, Time};
+use lc_policy::{Cause, Handover, Move, PrimaryStep, Table, Tables, TemporaryPrimary};
+use lc_repl::{PeerView, Replicator, Time};
 
+use super::promotion::FailoverState;
 use crate::member::Member;
-use crate::{Peer, Readiness};
+use crate::member::slices::batches::Received;
+use crate::{Peer, Readiness, Settings};
 
 /// The handover in progress, and the history that keeps tables from moving back and forth.
 #[derive(Debug, Default)]
@@ -40,6 +42,34 @@ impl Handovers {
     }
 }
 
+impl FailoverState {
+    /// The healthy peers that may become a table's primary. A table with manual failover moves only in an orderly
+    /// stop, within its region, or in a drain.
+    fn successors<'a>(
+        &'a self,
+        settings: &'a Settings,
+        tables: &'a Tables,
+        now: Time,
+        table: &'a Table,
+        cause: Cause,
+    ) -> impl Iterator<Item = &'a Peer> {
+        let is_auto = table.policy.failover.is_auto() || self.health.is_draining();
+        settings.peers.iter().filter(move |peer| {
+            let is_allowed = match peer.region == settings.region {
+                // A neighbour is drained too, even if it has not announced that yet.
+                true => (is_auto || cause == Cause::Stop) && !self.health.is_draining(),
+                false => {
+                    let homes = tables.homes();
+                    is_auto
+                        && table.is_held_in(&peer.region)
+                        && homes.may_become_primary(&table.name, &table.policy, &peer.region, peer.node)
+                }
+            };
+            is_allowed && self.leases.lock().ready_for(now, peer.node).is_some()
+        })
+    }
+}
+
 impl Member {
     /// The steps that the catalogue should record about this node. Call often; a step is returned until the catalogue shows it.
     pub fn primary_steps(&mut self, now: Time) -> Vec<PrimaryStep> {
@@ -61,7 +91,9 @@ impl Member {
 
     /// True while a node that is stopping should wait: a handover is in progress, or a peer could take one of its tables.
     pub fn has_tables_to_hand_over(&self, now: Time) -> bool {
-        let can_move = |table: &Arc<Table>| self.successors(now, table, Cause::Stop).next().is_some();
+        let can_move = |table: &Arc<Table>| {
+            self.failover.successors(&self.settings, &self.tables, now, table, Cause::Stop).next().is_some()
+        };
         self.tables.level() >= Level::HANDOVER
             && !self.readiness().is_disk_down()
             && self.failover.leases.lock().hears_majority(now, |_| true)
@@ -92,17 +124,19 @@ impl Member {
         let (leaving, staying): (Vec<_>, Vec<_>) =
             self.primary_tables().chain(self.released_tables()).partition(|table| leaves(&table.name));
         let is_companion = |table: &Table| leaving.iter().any(|other| other.policy.fails_over_with(&table.policy));
-        staying.iter().all(|table| self.outlasts_failover(&table.name, seq) || !is_companion(table))
+        staying.iter().all(|table| {
+            self.commits.outlasts_failover(&self.tables, self.me, &table.name, seq) || !is_companion(table)
+        })
     }
 
     fn begin_handover(&mut self, now: Time) -> Option<PrimaryStep> {
         self.failover.handovers.running = None;
-        let has_lasted = self.faulty_for(now).is_some_and(|lasted| lasted >= FAULT_LASTS);
+        let has_lasted = self.failover.health.faulty_for(now).is_some_and(|lasted| lasted >= FAULT_LASTS);
         let mut moves = match self.readiness() {
-            Readiness::Stopping if self.stopping_for(now) >= Some(STOP_ANNOUNCED_WITHIN) => {
+            Readiness::Stopping if self.failover.health.stopping_for(now) >= Some(STOP_ANNOUNCED_WITHIN) => {
                 self.moves_away(now, Cause::Stop)
             }
-            Readiness::Busy if self.is_draining() => self.moves_away(now, Cause::Stop),
+            Readiness::Busy if self.failover.health.is_draining() => self.moves_away(now, Cause::Stop),
             Readiness::DiskLow | Readiness::ClockApart if has_lasted => self.moves_away(now, Cause::Fault),
             Readiness::Ready | Readiness::DiskLow | Readiness::ClockApart => {
                 self.tables.homes().temporary.iter().filter_map(|temporary| self.failback(now, temporary)).collect()
@@ -134,7 +168,8 @@ impl Member {
             own.all(|(replica, seq)| view.have.get(replica) >= if replica == self.me { last } else { seq })
         };
         let can_begin = |node: NodeId| {
-            self.failover.leases.lock().ready_for(now, node).is_some() && self.view_of(node).is_some_and(has_all)
+            self.failover.leases.lock().ready_for(now, node).is_some()
+                && view_of(&self.replicator, node).is_some_and(has_all)
         };
         // A node that has lost its data does not know its last entry.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
@@ -161,29 +196,14 @@ impl Member {
                 (!is_home(peer), peer.region != self.settings.region, named, rtt, peer.node)
             };
             let is_current = |peer: &&Peer| views.get(&peer.node).is_some_and(|view| self.has_caught_up(view, table));
-            let best = self.successors(now, table, cause).filter(is_current).min_by_key(rank)?;
+            let best = self
+                .failover
+                .successors(&self.settings, &self.tables, now, table, cause)
+                .filter(is_current)
+                .min_by_key(rank)?;
             Some(Move { table: table.name.clone(), to: best.node.0, cause })
         };
         self.primary_tables().filter_map(step).collect()
-    }
-
-    /// The healthy peers that may become a table's primary. A table with manual failover moves only in an orderly
-    /// stop, within its region, or in a drain.
-    fn successors<'a>(&'a self, now: Time, table: &'a Table, cause: Cause) -> impl Iterator<Item = &'a Peer> {
-        let is_auto = table.policy.failover.is_auto() || self.is_draining();
-        self.settings.peers.iter().filter(move |peer| {
-            let is_allowed = match peer.region == self.settings.region {
-                // A neighbour is drained too, even if it has not announced that yet.
-                true => (is_auto || cause == Cause::Stop) && !self.is_draining(),
-                false => {
-                    let homes = self.tables.homes();
-                    is_auto
-                        && table.is_held_in(&peer.region)
-                        && homes.may_become_primary(&table.name, &table.policy, &peer.region, peer.node)
-                }
-            };
-            is_allowed && self.failover.leases.lock().ready_for(now, peer.node).is_some()
-        })
     }
 
     /// The move that returns the keys of a home, once the node there has been healthy for long enough.
@@ -203,7 +223,10 @@ impl Member {
         };
         let is_stable = self.failover.leases.lock().ready_for(now, to).is_some_and(|ready| ready >= wait);
         let is_planned = self.tables.preparing().is_some_and(|preparing| preparing.table.name == table.name);
-        let is_due = is_stable && !is_planned && !self.is_fenced(to) && self.has_caught_up(&self.view_of(to)?, table);
+        let is_due = is_stable
+            && !is_planned
+            && !self.failover.is_fenced(&self.tables, to)
+            && self.has_caught_up(&view_of(&self.replicator, to)?, table);
         is_due.then(|| Move { table: table.name.clone(), to: to.0, cause: Cause::Failback })
     }
 
@@ -220,14 +243,10 @@ impl Member {
 
     /// True if a message or a lease heartbeat of a peer has arrived within `limit` plus a round trip.
     pub fn was_heard_within(&self, now: Time, node: NodeId, limit: Time) -> bool {
-        self.view_of(node).filter(|view| view.up).is_some_and(|view| {
+        view_of(&self.replicator, node).filter(|view| view.up).is_some_and(|view| {
             let silences = [view.heard_at.map(|at| now.saturating_sub(at)), self.silent_for(now, node)];
             silences.into_iter().flatten().any(|silence| silence < limit + view.rtt)
         })
-    }
-
-    pub(super) fn view_of(&self, node: NodeId) -> Option<PeerView> {
-        self.replicator.peers().find(|(peer, _)| *peer == node).map(|(_, view)| view)
     }
 }
 
@@ -247,3 +266,7 @@ const DOUBLINGS_MAX: u32 = 6;
 const ATTEMPTS_KEPT_FOR: Time = Time::from_secs(3600);
 /// As many as a catalogue can have tables; a command of 128 KiB holds them with the longest names.
 const MOVES_MAX: usize = 1000;
+
+pub(super) fn view_of(replicator: &Replicator<Received>, node: NodeId) -> Option<PeerView> {
+    replicator.peers().find(|(peer, _)| *peer == node).map(|(_, view)| view)
+}

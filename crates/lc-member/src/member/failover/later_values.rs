@@ -8,6 +8,7 @@ use lc_crdt::{
 };
 use lc_db::View;
 
+use crate::member::storage::records::Records;
 use crate::{Error, Member};
 
 /// The replays that a node has requested. Their values count as written at the time of their stranded writes.
@@ -37,7 +38,7 @@ impl ReplayHistory {
 
     /// The entry that has stored a reply, if the member has it.
     pub fn dot_of_reply(member: &Member, reply_key: &[u8]) -> Result<Option<Dot>, Error> {
-        let head = head_of(member, reply_key)?;
+        let head = head_of(&member.records, reply_key)?;
         let mut dots = head.iter().flat_map(|head| &head.string.siblings).map(|reply| reply.dot);
         Ok(dots.find(|dot| !member.tables.is_discarded(reply_key, *dot)))
     }
@@ -77,8 +78,8 @@ impl ReplayHistory {
             || cell.counts.iter().any(|count| count.seq > count.cut_seq && !was_seen(count.replica, count.seq))
     }
 
-    fn has_later_expiry(&self, member: &Member, key: &[u8], entry: &Entry) -> Result<bool, Error> {
-        let expiries = head_of(member, key)?.map(|head| head.expiry).unwrap_or_default();
+    fn has_later_expiry(&self, records: &Records, key: &[u8], entry: &Entry) -> Result<bool, Error> {
+        let expiries = head_of(records, key)?.map(|head| head.expiry).unwrap_or_default();
         let mut of_key = expiries.iter().filter(|it| !it.is_field_timer() && it.carried().is_none());
         Ok(of_key.any(|expiry| self.is_unseen(entry, expiry.hlc, expiry.dot)))
     }
@@ -98,18 +99,19 @@ impl ReplayHistory {
             // Registers only rise.
             Op::Put { at, .. } if at.kind == Kind::Registers => Ok(false),
             // Later bits are in other cells, and so is a later value of a field.
-            Op::Put { at, .. } if at.kind.combines_values() => member.has_cell(&at.key, &is_later),
+            Op::Put { at, .. } if at.kind.combines_values() => has_cell(&member.records, &at.key, &is_later),
             Op::Put { at, .. } | Op::PutOver { at, .. } | Op::Collapse { at, .. } | Op::Remove { at, .. }
                 if at.kind != Kind::String =>
             {
                 // Writing a field removes its expiry.
                 let field = lc_db::field_expiry_name(&at.field).into();
                 let expiry = Address { key: at.key.clone(), kind: Kind::FieldExpiry, field };
-                Ok(is_cell(member, at, &is_later)? || at.kind == Kind::Hash && is_cell(member, &expiry, &is_later)?)
+                Ok(is_cell(&member.records, at, &is_later)?
+                    || at.kind == Kind::Hash && is_cell(&member.records, &expiry, &is_later)?)
             }
             // SET, DEL and EXPIRE affect the whole key, whatever type it has by now.
             _ => op.key().map_or(Ok(false), |key| {
-                Ok(self.has_later_expiry(member, key, entry)? || member.has_cell(key, &is_later)?)
+                Ok(self.has_later_expiry(&member.records, key, entry)? || has_cell(&member.records, key, &is_later)?)
             }),
         }
     }
@@ -118,7 +120,7 @@ impl ReplayHistory {
     pub fn would_add_to_later(&mut self, member: &Member, op: &Op, entry: &Entry) -> Result<bool, Error> {
         let Op::Add { at, .. } = op else { return Ok(false) };
         self.find_dots(member)?;
-        is_cell(member, at, &|at, cell| self.is_later(op, entry, at, cell))
+        is_cell(&member.records, at, &|at, cell| self.is_later(op, entry, at, cell))
     }
 }
 
@@ -149,41 +151,17 @@ pub fn would_fail(member: &Member, op: &Op, now_ms: u64) -> Result<bool, lc_db::
     }))
 }
 
-fn head_of(member: &Member, key: &[u8]) -> Result<Option<Head>, Error> {
-    member.records.get(&head_row(key))?.map(Head::decode).transpose().map_err(malformed)
+fn head_of(records: &Records, key: &[u8]) -> Result<Option<Head>, Error> {
+    records.get(&head_row(key))?.map(Head::decode).transpose().map_err(malformed)
 }
 
 /// Whether the cell at an address satisfies `is_wanted`.
-fn is_cell(member: &Member, at: &Address, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
+fn is_cell(records: &Records, at: &Address, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
     if at.kind == Kind::String {
-        return Ok(head_of(member, &at.key)?.is_some_and(|head| is_wanted(at, &head.string)));
+        return Ok(head_of(records, &at.key)?.is_some_and(|head| is_wanted(at, &head.string)));
     }
-    let row = member.records.get(&element_row(&at.key, at.kind, &at.field))?;
+    let row = records.get(&element_row(&at.key, at.kind, &at.field))?;
     Ok(row.map(Cell::decode).transpose().map_err(malformed)?.is_some_and(|cell| is_wanted(at, &cell)))
-}
-
-impl Member {
-    /// Whether the string or any element of a key satisfies `is_wanted`.
-    fn has_cell(&self, key: &bytes::Bytes, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
-        let Some(head) = head_of(self, key)? else {
-            return Ok(false);
-        };
-        let mut found = Ok(is_wanted(&Address::string(key.clone()), &head.string));
-        for kind in Kind::COLLECTIONS.into_iter().filter(|kind| head.length(*kind) > 0) {
-            let from = element_prefix(key, kind);
-            // The prefix ends with the kind's tag.
-            let to = [&from[..from.len() - 1], &[kind as u8 + 1]].concat();
-            self.records.scan(&from, &to, &mut |row, value| {
-                if found == Ok(false) {
-                    let field = bytes::Bytes::copy_from_slice(element_of(row, from.len()).1);
-                    let at = Address { key: key.clone(), kind, field };
-                    found = Cell::decode(value.clone()).map(|cell| is_wanted(&at, &cell));
-                }
-                found == Ok(false)
-            })?;
-        }
-        found.map_err(malformed)
-    }
 }
 
 /// The increments at an address that an op has seen.
@@ -208,3 +186,25 @@ fn malformed(source: lc_core::wire::Malformed) -> Error {
 const AWAITED_MAX: usize = 16;
 /// About 10 MiB. The value of a forgotten replay counts as later, which loses nothing.
 const REMEMBERED_MAX: usize = 200_000;
+
+/// Whether the string or any element of a key satisfies `is_wanted`.
+fn has_cell(records: &Records, key: &bytes::Bytes, is_wanted: &dyn Fn(&Address, &Cell) -> bool) -> Result<bool, Error> {
+    let Some(head) = head_of(records, key)? else {
+        return Ok(false);
+    };
+    let mut found = Ok(is_wanted(&Address::string(key.clone()), &head.string));
+    for kind in Kind::COLLECTIONS.into_iter().filter(|kind| head.length(*kind) > 0) {
+        let from = element_prefix(key, kind);
+        // The prefix ends with the kind's tag.
+        let to = [&from[..from.len() - 1], &[kind as u8 + 1]].concat();
+        records.scan(&from, &to, &mut |row, value| {
+            if found == Ok(false) {
+                let field = bytes::Bytes::copy_from_slice(element_of(row, from.len()).1);
+                let at = Address { key: key.clone(), kind, field };
+                found = Cell::decode(value.clone()).map(|cell| is_wanted(&at, &cell));
+            }
+            found == Ok(false)
+        })?;
+    }
+    found.map_err(malformed)
+}

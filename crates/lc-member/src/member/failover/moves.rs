@@ -9,12 +9,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_core::{NodeId, ReplicaId, VersionVector};
-use lc_policy::{Moving, PrimaryStep, Table};
-use lc_repl::{PeerView, Time};
+use lc_policy::{Moving, PrimaryStep, Table, Tables};
+use lc_repl::{PeerView, Replicator, Time};
 
+use super::handovers::view_of;
+use super::promotion::FailoverState;
 use crate::member::Member;
+use crate::member::slices::batches;
 use crate::wire::{self, Forwarding};
-use crate::{Outgoing, Readiness};
+use crate::{Outgoing, Readiness, Settings};
 
 /// The unfinished moves in which this node takes part.
 #[derive(Debug, Default)]
@@ -32,6 +35,49 @@ struct Received {
     has_begun: bool,
 }
 
+impl FailoverState {
+    /// False while the previous primary of a key may have writes that this node lacks.
+    pub(crate) fn has_previous_writes(&self, settings: &Settings, tables: &Tables, key: &[u8]) -> bool {
+        let (moving, received) = (&tables.homes().moving, &self.moves.received);
+        let has_begun = |moving: &Moving| {
+            moving.to == Some(settings.node.0)
+                && received.get(&(moving.version, moving.from)).is_some_and(|it| it.has_begun)
+        };
+        moving.is_empty() || moving.get(&tables.of_key(key).name).is_none_or(has_begun)
+    }
+
+    fn durable_releases<'a>(
+        &'a self,
+        replicator: &'a Replicator<batches::Received>,
+    ) -> impl Iterator<Item = (u64, &'a VersionVector)> {
+        let released = self.moves.released.iter().map(|(version, last)| (*version, last));
+        released.filter(|(_, last)| replicator.durable().covers_all(last))
+    }
+
+    /// Handles the last entries of a previous primary. They may arrive before this node's catalogue shows the move.
+    pub(crate) fn on_released(&mut self, from: NodeId, version: u64, last: VersionVector) {
+        let received = &mut self.moves.received;
+        if received.len() < RECEIVED_MAX {
+            received.entry((version, from.0)).or_insert(Received { last, has_begun: false });
+        }
+    }
+
+    fn begin_as_new_primary(&mut self, tables: &Tables, replicator: &Replicator<batches::Received>) {
+        let mut received = std::mem::take(&mut self.moves.received);
+        let moving = &tables.homes().moving;
+        received.retain(|&(version, from), _| {
+            version > tables.version || moving.values().any(|it| (it.version, it.from) == (version, from))
+        });
+        for (&(version, from), received) in &mut received {
+            // A fence may have reported fewer entries, and the failover would discard the rest.
+            received.has_begun |= version <= tables.version
+                && !self.is_fenced(tables, NodeId(from))
+                && replicator.applied().covers_all(&received.last);
+        }
+        self.moves.received = received;
+    }
+}
+
 impl Member {
     /// The tables that have moved away from this node, until the catalogue has its last entry.
     pub fn released_tables(&self) -> impl Iterator<Item = &Arc<Table>> {
@@ -39,20 +85,10 @@ impl Member {
         own.filter_map(|(table, _)| self.tables.named(table))
     }
 
-    /// False while the previous primary of a key may have writes that this node lacks.
-    pub(crate) fn has_previous_writes(&self, key: &[u8]) -> bool {
-        let (moving, received) = (&self.tables.homes().moving, &self.failover.moves.received);
-        let has_begun = |moving: &Moving| {
-            moving.to == Some(self.settings.node.0)
-                && received.get(&(moving.version, moving.from)).is_some_and(|it| it.has_begun)
-        };
-        moving.is_empty() || moving.get(&self.tables.of_key(key).name).is_none_or(has_begun)
-    }
-
     /// The latest entries of a node that this node knows of.
     pub fn known_entries_of(&self, node: NodeId) -> VersionVector {
         let mut known = self.replicator.applied().clone();
-        self.view_of(node).into_iter().for_each(|view| known.merge(&view.have));
+        view_of(&self.replicator, node).into_iter().for_each(|view| known.merge(&view.have));
         known.iter().filter(|(replica, _)| replica.node() == node).collect()
     }
 
@@ -62,14 +98,14 @@ impl Member {
         let me = self.settings.node;
         let readiness = |node| if node == me { Some(self.readiness()) } else { self.readiness_of(now, node) };
         let has_lease =
-            |node| if node == me { self.holds_lease() } else { self.failover.leases.lock().asks(now, node) };
+            |node| if node == me { self.failover.holds_lease() } else { self.failover.leases.lock().asks(now, node) };
         let has_entries =
             |view: PeerView| view.placement >= self.tables.placement_version() && view.have.covers_all(entries);
         readiness(from).is_some_and(|it| matches!(it, Readiness::Ready | Readiness::DiskLow | Readiness::ClockApart))
             && readiness(to) == Some(Readiness::Ready)
             && has_lease(from)
             && has_lease(to)
-            && if to == me { self.has_applied(entries) } else { self.view_of(to).is_some_and(has_entries) }
+            && if to == me { self.has_applied(entries) } else { view_of(&self.replicator, to).is_some_and(has_entries) }
     }
 
     /// The steps that record this node's last entries.
@@ -78,24 +114,11 @@ impl Member {
             let leaves = |table: &str| self.tables.homes().moving.get(table).is_some_and(|it| it.version == *version);
             self.may_record_last(last.get(self.me), leaves)
         };
-        self.durable_releases().filter(is_final).map(|(version, last)| PrimaryStep::Release {
+        self.failover.durable_releases(&self.replicator).filter(is_final).map(|(version, last)| PrimaryStep::Release {
             from: self.settings.node.0,
             version,
             last: last.iter().map(|(replica, seq)| (replica.0, seq)).collect(),
         })
-    }
-
-    fn durable_releases(&self) -> impl Iterator<Item = (u64, &VersionVector)> {
-        let released = self.failover.moves.released.iter().map(|(version, last)| (*version, last));
-        released.filter(|(_, last)| self.replicator.durable().covers_all(last))
-    }
-
-    /// Handles the last entries of a previous primary. They may arrive before this node's catalogue shows the move.
-    pub(crate) fn on_released(&mut self, from: NodeId, version: u64, last: VersionVector) {
-        let received = &mut self.failover.moves.received;
-        if received.len() < RECEIVED_MAX {
-            received.entry((version, from.0)).or_insert(Received { last, has_begun: false });
-        }
     }
 
     /// Advances both sides. Call with each tick.
@@ -105,12 +128,12 @@ impl Member {
             return;
         }
         self.note_last_entries();
-        self.begin_as_new_primary();
+        self.failover.begin_as_new_primary(&self.tables, &self.replicator);
         if now < self.failover.moves.resend_at {
             return;
         }
         let before = out.len();
-        for (version, last) in self.durable_releases() {
+        for (version, last) in self.failover.durable_releases(&self.replicator) {
             let is_own = |moving: &&Moving| (moving.version, moving.from) == (version, self.settings.node.0);
             let mut targets: Vec<u16> =
                 self.tables.homes().moving.values().filter(is_own).filter_map(|it| it.to).collect();
@@ -138,20 +161,6 @@ impl Member {
             let last = || self.replicator.applied().iter().filter(is_own).collect();
             self.failover.moves.released.entry(version).or_insert_with(last);
         }
-    }
-
-    fn begin_as_new_primary(&mut self) {
-        let mut received = std::mem::take(&mut self.failover.moves.received);
-        let moving = &self.tables.homes().moving;
-        received.retain(|&(version, from), _| {
-            version > self.tables.version || moving.values().any(|it| (it.version, it.from) == (version, from))
-        });
-        for (&(version, from), received) in &mut received {
-            // A fence may have reported fewer entries, and the failover would discard the rest.
-            received.has_begun |=
-                version <= self.tables.version && !self.is_fenced(NodeId(from)) && self.has_applied(&received.last);
-        }
-        self.failover.moves.received = received;
     }
 }
 

@@ -10,8 +10,8 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_policy::{Round, Votes};
-use lc_repl::{Message, Time};
+use lc_policy::{Round, Tables, Votes};
+use lc_repl::{Message, Replicator, Time};
 
 use super::fencing::Fences;
 use super::handovers::Handovers;
@@ -20,8 +20,9 @@ use super::leases::{LeaseHeartbeat, Leases};
 use super::moves::Moves;
 use super::write_health::WriteHealth;
 use super::write_origins::WriteOrigins;
-use crate::Readiness;
+use crate::member::slices::batches::Received;
 use crate::member::{Member, Outgoing};
+use crate::{Readiness, Settings};
 
 /// This node's failover state.
 pub(crate) struct FailoverState {
@@ -99,6 +100,98 @@ impl FailoverState {
             refused: Vec::new(),
         }
     }
+
+    /// Whether this node has fenced a node, and so refuses its entries.
+    pub(crate) fn is_fenced(&self, tables: &Tables, node: NodeId) -> bool {
+        // An older copy of the catalogue may not show yet that the round is over, and then the fence stays.
+        self.fences.round_of(node).is_some_and(|round| round >= tables.homes().round_of(node))
+    }
+
+    /// The latest time that was passed to the member.
+    pub(crate) fn last_time(&self) -> Time {
+        self.now
+    }
+
+    /// Whether this node holds its lease, so that no failover can have replaced it.
+    pub(crate) fn holds_lease(&self) -> bool {
+        self.leases.holds(self.now)
+    }
+
+    /// Whether this node refuses to grant a node its lease: it has fenced the node, or an operator has requested a failover.
+    fn refuses(&self, tables: &Tables, node: NodeId) -> bool {
+        self.is_fenced(tables, node) || tables.homes().rounds.get(&node).is_some_and(|round| round.is_asked)
+    }
+
+    /// Covers the fences that an earlier process has written.
+    fn pin_fences(&mut self, replicator: &Replicator<Received>) {
+        self.refused.iter().for_each(|node| self.fences.pin(*node, replicator.applied()));
+    }
+
+    /// Keeps a message from acknowledging entries that came after its receiver was fenced.
+    pub(crate) fn limit_acknowledgement(&self, tables: &Tables, to: NodeId, message: &mut Message) {
+        if let Message::Hello { durable, .. } | Message::Have { durable, .. } = message
+            && self.is_fenced(tables, to)
+        {
+            *durable = self.fences.acknowledged_to(to, durable);
+        }
+    }
+
+    /// Whether a node sent a lease heartbeat recently, or nodes exchange none. A node whose disk is down answers no
+    /// write, and so counts as silent.
+    pub(crate) fn is_heard(&self, settings: &Settings, tables: &Tables, now: Time, node: NodeId) -> bool {
+        !tables.needs_leases()
+            || settings.as_remote(tables).is_some()
+            || self.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
+    }
+
+    /// Whether a primary seems to have failed, so that it would not answer a request now.
+    pub(crate) fn seems_lost(&self, settings: &Settings, tables: &Tables, now: Time, node: NodeId) -> bool {
+        tables.homes().replaceable.contains(&node)
+            && !self.is_heard(settings, tables, now, node)
+            && !self.leases.lock().asks(now, node)
+    }
+
+    /// How long the other nodes have kept a fenced node from being replaced. This node may have no link to it, and
+    /// must then lift its fence to get the node's entries through them.
+    fn vouched_for(&mut self, tables: &Tables, now: Time, of: NodeId) -> Time {
+        if !self.leases.lock().is_vouched_for(now, of, |peer| tables.homes().excludes(of, peer)) {
+            self.vouched_since.remove(&of);
+            return Time::ZERO;
+        }
+        now.saturating_sub(*self.vouched_since.entry(of).or_insert(now))
+    }
+
+    /// True if a peer has given up its lease because it cannot write.
+    fn has_resigned(&self, now: Time, node: NodeId) -> bool {
+        let has_fault = self.leases.lock().readiness_of(now, node).is_some_and(|it| it.fault().is_some());
+        has_fault && !self.leases.lock().asks(now, node)
+    }
+
+    /// Whether to propose the promotion: all live nodes have reported their fences, so none can have more entries, or
+    /// enough have for a while. The nodes propose in turn.
+    fn is_time_to_promote(
+        &mut self,
+        settings: &Settings,
+        tables: &Tables,
+        now: Time,
+        of: NodeId,
+        round: &Round,
+    ) -> bool {
+        let since = *self.enough_since.entry((of, round.number)).or_insert(now);
+        self.enough_since.retain(|(node, number), _| *node != of || *number == round.number);
+        let rank = round.fenced.iter().position(|node| *node == settings.node).unwrap_or(0) as u32;
+        let lives = |node: NodeId| node != of && self.is_heard(settings, tables, now, node);
+        let all = settings.peers.iter().all(|peer| !lives(peer.node) || round.fenced.contains(&peer.node));
+        let timeout = if all { Time::ZERO } else { LATE_FENCES };
+        now.saturating_sub(since) >= timeout + TURN * rank
+    }
+}
+
+impl Settings {
+    fn uses_leases(&self, tables: &Tables) -> bool {
+        let is_asked = tables.homes().rounds.values().any(|round| round.is_asked);
+        (tables.needs_leases() || is_asked) && self.as_remote(tables).is_none()
+    }
 }
 
 impl Member {
@@ -108,30 +201,10 @@ impl Member {
         self.exchange.answered.begins(now);
     }
 
-    /// The latest time that was passed to the member.
-    pub(crate) fn last_time(&self) -> Time {
-        self.failover.now
-    }
-
-    /// Whether this node holds its lease, so that no failover can have replaced it.
-    pub(crate) fn holds_lease(&self) -> bool {
-        self.failover.leases.holds(self.failover.now)
-    }
-
     /// Whether this node holds its lease; `None`: no table needs one.
     pub fn lease(&self) -> Option<bool> {
-        (self.tables.needs_leases() && self.as_remote().is_none()).then(|| self.holds_lease())
-    }
-
-    /// Whether this node has fenced a node, and so refuses its entries.
-    pub(crate) fn is_fenced(&self, node: NodeId) -> bool {
-        // An older copy of the catalogue may not show yet that the round is over, and then the fence stays.
-        self.failover.fences.round_of(node).is_some_and(|round| round >= self.tables.homes().round_of(node))
-    }
-
-    /// Whether this node refuses to grant a node its lease: it has fenced the node, or an operator has requested a failover.
-    fn refuses(&self, node: NodeId) -> bool {
-        self.is_fenced(node) || self.tables.homes().rounds.get(&node).is_some_and(|round| round.is_asked)
+        (self.tables.needs_leases() && self.settings.as_remote(&self.tables).is_none())
+            .then(|| self.failover.holds_lease())
     }
 
     /// Updates the leases with the nodes of the cluster, and the peers that this node has excluded.
@@ -156,17 +229,12 @@ impl Member {
         self.failover.leases.publish(Terms {
             round: homes.round_of(self.settings.node),
             rounds: peers().map(|node| (node, homes.round_of(node))).collect(),
-            refused: peers().filter(|node| self.refuses(*node)).collect(),
+            refused: peers().filter(|node| self.failover.refuses(&self.tables, *node)).collect(),
             // A node of an earlier release would cancel the failover of a primary that still sends it heartbeats.
-            sends: self.uses_leases() && (announces || !self.has_given_up_lease()),
+            sends: self.settings.uses_leases(&self.tables) && (announces || !self.has_given_up_lease()),
             listens: !self.broken,
             reports_blocking: announces,
         });
-    }
-
-    fn uses_leases(&self) -> bool {
-        let is_asked = self.tables.homes().rounds.values().any(|round| round.is_asked);
-        (self.tables.needs_leases() || is_asked) && self.as_remote().is_none()
     }
 
     /// Extends the timeouts of waiting requests by the time in which this node, or the peer that they wait for, was blocked.
@@ -178,20 +246,6 @@ impl Member {
         self.exchange.forwarding.delay(&delays);
     }
 
-    /// Covers the fences that an earlier process has written.
-    fn pin_fences(&mut self) {
-        self.failover.refused.iter().for_each(|node| self.failover.fences.pin(*node, self.replicator.applied()));
-    }
-
-    /// Keeps a message from acknowledging entries that came after its receiver was fenced.
-    pub(crate) fn limit_acknowledgement(&self, to: NodeId, message: &mut Message) {
-        if let Message::Hello { durable, .. } | Message::Have { durable, .. } = message
-            && self.is_fenced(to)
-        {
-            *durable = self.failover.fences.acknowledged_to(to, durable);
-        }
-    }
-
     /// Sends lease heartbeats when they are due, and fences failed nodes. Call often.
     pub(crate) fn tick_failover(&mut self, now: Time, out: &mut Vec<Outgoing>) {
         self.note_time(now);
@@ -200,17 +254,22 @@ impl Member {
         self.failover.is_alert = false;
         let tables = self.tables.clone();
         let homes = tables.homes();
-        if !self.uses_leases() {
+        if !self.settings.uses_leases(&self.tables) {
             return self.failover.leases.tick(now, out);
         }
-        let refused: Vec<NodeId> =
-            self.settings.peers.iter().map(|peer| peer.node).filter(|&node| self.refuses(node)).collect();
+        let refused: Vec<NodeId> = self
+            .settings
+            .peers
+            .iter()
+            .map(|peer| peer.node)
+            .filter(|&node| self.failover.refuses(&self.tables, node))
+            .collect();
         for node in std::mem::replace(&mut self.failover.refused, refused.clone()) {
             if !refused.contains(&node) {
                 self.failover.leases.lock().takes_again(now, node);
             }
         }
-        self.pin_fences();
+        self.failover.pin_fences(&self.replicator);
         let (readiness, resigns) = (self.readiness(), self.has_given_up_lease());
         let announces = tables.level() >= Level::HANDOVER;
         self.failover.leases.lock().announce(if announces { readiness } else { Readiness::Unknown }, resigns);
@@ -228,7 +287,9 @@ impl Member {
             let is_lost = |leases: &Leases| {
                 homes.replaceable.contains(&node) && leases.is_lost(now, node, |peer| homes.excludes(node, peer))
             };
-            if !self.is_fenced(node) && self.failover.leases.begin_fence(now, node, |leases| asked || is_lost(leases)) {
+            if !self.failover.is_fenced(&self.tables, node)
+                && self.failover.leases.begin_fence(now, node, |leases| asked || is_lost(leases))
+            {
                 let fenced = self.failover.fences.fence(self.disk.as_ref(), node, homes.round_of(node));
                 // Entries that wait for their dependencies must not be applied either, because the fence's report does
                 // not include them.
@@ -246,14 +307,6 @@ impl Member {
     pub(crate) fn on_lease(&mut self, now: Time, from: NodeId, heartbeat: &LeaseHeartbeat) {
         self.note_time(now);
         self.failover.leases.heard(now, from, heartbeat);
-    }
-
-    /// Whether a node sent a lease heartbeat recently, or nodes exchange none. A node whose disk is down answers no
-    /// write, and so counts as silent.
-    pub(crate) fn is_heard(&self, now: Time, node: NodeId) -> bool {
-        !self.tables.needs_leases()
-            || self.as_remote().is_some()
-            || self.failover.leases.lock().readiness_of(now, node).is_some_and(|it| !it.is_disk_down())
     }
 
     /// The state that a peer announces; `None` if lease heartbeats are off, or the peer has sent none recently.
@@ -281,13 +334,6 @@ impl Member {
         self.failover.is_alert || !self.tables.homes().moving.is_empty()
     }
 
-    /// Whether a primary seems to have failed, so that it would not answer a request now.
-    pub(crate) fn seems_lost(&self, now: Time, node: NodeId) -> bool {
-        self.tables.homes().replaceable.contains(&node)
-            && !self.is_heard(now, node)
-            && !self.failover.leases.lock().asks(now, node)
-    }
-
     /// The steps that the catalogue should record now. A step is returned until the catalogue shows it.
     pub fn failover_steps(&mut self, now: Time) -> Vec<FailoverStep> {
         self.note_time(now);
@@ -302,11 +348,13 @@ impl Member {
             }
             if !round.fenced.contains(&self.settings.node) {
                 steps.extend(self.fence_step(now, of, &round));
-            } else if round.is_enough && self.is_time_to_promote(now, of, &round) {
+            } else if round.is_enough && self.failover.is_time_to_promote(&self.settings, &self.tables, now, of, &round)
+            {
                 steps.push(FailoverStep::Promotion { of, round: round.number });
             }
             // An operator's request expires whether or not the node requests a lease.
-            let back = self.failover.leases.lock().hears(now, of) && (round.is_asked || !self.has_resigned(now, of));
+            let back =
+                self.failover.leases.lock().hears(now, of) && (round.is_asked || !self.failover.has_resigned(now, of));
             let since = *self.failover.back_since.entry(of).or_insert(now);
             if !back {
                 self.failover.back_since.remove(&of);
@@ -314,27 +362,11 @@ impl Member {
                 steps.push(FailoverStep::Reopen { of, round: round.number });
                 continue;
             }
-            if !round.is_asked && self.vouched_for(now, of) >= VOUCHED_FOR {
+            if !round.is_asked && self.failover.vouched_for(&self.tables, now, of) >= VOUCHED_FOR {
                 steps.push(FailoverStep::Reopen { of, round: round.number });
             }
         }
         steps
-    }
-
-    /// How long the other nodes have kept a fenced node from being replaced. This node may have no link to it, and
-    /// must then lift its fence to get the node's entries through them.
-    fn vouched_for(&mut self, now: Time, of: NodeId) -> Time {
-        if !self.failover.leases.lock().is_vouched_for(now, of, |peer| self.tables.homes().excludes(of, peer)) {
-            self.failover.vouched_since.remove(&of);
-            return Time::ZERO;
-        }
-        now.saturating_sub(*self.failover.vouched_since.entry(of).or_insert(now))
-    }
-
-    /// True if a peer has given up its lease because it cannot write.
-    fn has_resigned(&self, now: Time, node: NodeId) -> bool {
-        let has_fault = self.failover.leases.lock().readiness_of(now, node).is_some_and(|it| it.fault().is_some());
-        has_fault && !self.failover.leases.lock().asks(now, node)
     }
 
     /// The report of a fence, once all entries that it covers are durable. A node that lacks records fetches them
@@ -366,8 +398,12 @@ impl Member {
         if last == 0 && self.replicator.lacks_any(|origin| origin.node() == of && origin != replica) {
             return None;
         }
-        let live =
-            self.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != of && self.is_heard(now, *node));
+        let live = self
+            .settings
+            .peers
+            .iter()
+            .map(|peer| peer.node)
+            .filter(|node| *node != of && self.failover.is_heard(&self.settings, &self.tables, now, *node));
         let live = live.chain([self.settings.node]).map(|node| node.0);
         (self.replicator.durable().get(replica) >= last).then_some(FailoverStep::Fence {
             of,
@@ -377,18 +413,6 @@ impl Member {
             version: self.tables.version,
             live: if self.tables.level() >= Level::CONSENSUS { live.collect() } else { Vec::new() },
         })
-    }
-
-    /// Whether to propose the promotion: all live nodes have reported their fences, so none can have more entries, or
-    /// enough have for a while. The nodes propose in turn.
-    fn is_time_to_promote(&mut self, now: Time, of: NodeId, round: &Round) -> bool {
-        let since = *self.failover.enough_since.entry((of, round.number)).or_insert(now);
-        self.failover.enough_since.retain(|(node, number), _| *node != of || *number == round.number);
-        let rank = round.fenced.iter().position(|node| *node == self.settings.node).unwrap_or(0) as u32;
-        let lives = |node: NodeId| node != of && self.is_heard(now, node);
-        let all = self.settings.peers.iter().all(|peer| !lives(peer.node) || round.fenced.contains(&peer.node));
-        let timeout = if all { Time::ZERO } else { LATE_FENCES };
-        now.saturating_sub(since) >= timeout + TURN * rank
     }
 }
 

@@ -13,12 +13,15 @@ use lc_core::wire::{Malformed, Reader, put_bytes, put_varint};
 use lc_core::{Dot, Level, NodeId, ReplicaId, Span, VersionVector, limits};
 use lc_crdt::{Entry, Kind, Op, key_span};
 use lc_db::{Bounds, CopyMarker, Reply};
-use lc_policy::{DiscardedRange, KeyClass, stranded_key};
-use lc_repl::PeerView;
+use lc_journal::Journal;
+use lc_policy::{DiscardedRange, KeyClass, Tables, stranded_key};
+use lc_repl::{PeerView, Replicator};
 
 use crate::Write;
 use crate::log::begins_after;
 use crate::member::Member;
+use crate::member::conflicts::belongs;
+use crate::member::slices::batches::Received;
 use crate::member::storage::missing::{Missing, element_span};
 use crate::placement::encoded;
 
@@ -93,17 +96,6 @@ impl Rollback {
 }
 
 impl Member {
-    /// An entry without its discarded ops; `None` if no op is discarded.
-    pub(crate) fn as_it_counts(&self, entry: &Entry) -> Option<(Entry, Bytes)> {
-        let is_discarded =
-            |op: &Op| op.key().is_some_and(|key| self.tables.is_op_discarded(entry.anchor(), key, entry.dot));
-        if self.tables.homes().discards.is_empty() || !entry.ops.iter().any(is_discarded) {
-            return None;
-        }
-        let ops = entry.ops.iter().filter(|op| !is_discarded(op)).cloned().collect();
-        Some(encoded(Entry { ops, ..entry.clone() }))
-    }
-
     /// Skips this node's discarded sequence numbers, so that every node can tell new writes from discarded ones, no
     /// matter when it learns of the failover.
     pub(crate) fn skip_discarded_seqs(&mut self) {
@@ -155,31 +147,6 @@ impl Member {
         self.tables.homes().discards.is_empty() || self.upkeep.rollback.looked_at == Some(self.tables.version)
     }
 
-    /// The placement version that a peer must report before it gets entries; 0 if no failover has discarded writes.
-    /// Otherwise its rows, and so its backups, could have both a discarded payment and the one that replaced it.
-    pub(crate) fn version_with_failovers(&self) -> u64 {
-        // Below this level, one cut link can keep the catalogue from a node for as long as it lasts.
-        let is_required = !self.tables.homes().discards.is_empty() && self.tables.level() >= Level::LIFECYCLE;
-        if is_required { self.tables.placement_version() } else { 0 }
-    }
-
-    /// The given nodes that know which writes are discarded, and have passed all of those that are applied here. The
-    /// records of any other node may still contain discarded writes, or may not show that they must be removed.
-    pub(crate) fn past_discarded(&self, nodes: Vec<NodeId>) -> Vec<NodeId> {
-        if self.tables.homes().discards.is_empty() {
-            return nodes;
-        }
-        let (applied, mut passed) = (self.replicator.applied(), VersionVector::new());
-        for discard in self.tables.homes().discards.values().flatten() {
-            passed.raise(discard.replica, applied.get(discard.replica).min(discard.upto));
-        }
-        let is_past =
-            |view: &PeerView| view.placement >= self.tables.placement_version() && view.have.covers_all(&passed);
-        let past: BTreeSet<NodeId> =
-            self.replicator.peers().filter(|(_, view)| is_past(view)).map(|(node, _)| node).collect();
-        nodes.into_iter().filter(|node| past.contains(node)).collect()
-    }
-
     /// Rolls back one range. `None` if some of its writes are not in the journal yet.
     fn roll_back(&mut self, table: &str, discard: DiscardedRange) -> Option<()> {
         let last = self.replicator.applied().get(discard.replica).min(discard.upto);
@@ -195,26 +162,30 @@ impl Member {
             return None;
         }
         let (mut missing, mut spans, mut notes) = (Missing::default(), Vec::new(), Vec::new());
-        let is_complete = self.visit_entries(discard, &mut |entry| {
-            let dot = entry.dot;
-            let of_table = |op: &&Op| {
-                op.key().is_some_and(|key| match entry.anchor() {
-                    Some(anchor) => anchor == table,
-                    None => self.belongs(lc_policy::owner_key(key), table) && self.tables.is_discarded(key, dot),
-                })
-            };
-            let mut ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
-            spans.extend(ops.iter().filter_map(|op| element_span(op).or_else(|| Some(key_span(op.key()?)))));
-            if spans.len() >= SPANS_AT_ONCE {
-                missing.add(spans.drain(..));
-            }
-            // A replay of the record's ops updates its global copy again.
-            ops.retain(|op| !op.key().is_some_and(|key| KeyClass::of(key).is_global()));
-            if is_listed(&entry, &ops) && self.tables.lists_as_stranded(table, dot) {
-                let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
-                notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
-            }
-        });
+        let is_complete =
+            visit_entries(&self.state_transfer.adopted, &self.write_path.journal, discard, &mut |entry| {
+                let dot = entry.dot;
+                let of_table = |op: &&Op| {
+                    op.key().is_some_and(|key| match entry.anchor() {
+                        Some(anchor) => anchor == table,
+                        None => {
+                            belongs(&self.tables, lc_policy::owner_key(key), table)
+                                && self.tables.is_discarded(key, dot)
+                        }
+                    })
+                };
+                let mut ops: Vec<Op> = entry.ops.iter().filter(of_table).cloned().collect();
+                spans.extend(ops.iter().filter_map(|op| element_span(op).or_else(|| Some(key_span(op.key()?)))));
+                if spans.len() >= SPANS_AT_ONCE {
+                    missing.add(spans.drain(..));
+                }
+                // A replay of the record's ops updates its global copy again.
+                ops.retain(|op| !op.key().is_some_and(|key| KeyClass::of(key).is_global()));
+                if is_listed(&entry, &ops) && self.tables.lists_as_stranded(table, dot) {
+                    let (_, bytes) = encoded(Entry { ops, deps: VersionVector::new(), ..entry });
+                    notes.push((table.to_owned(), format!("{}-{}", dot.replica.0, dot.seq).into(), bytes));
+                }
+            });
         if !is_complete {
             // The keys that these writes touched are unknown.
             spans.push(Span::all());
@@ -226,30 +197,6 @@ impl Member {
             self.records.roll_back(spans);
         }
         Some(())
-    }
-
-    /// Visits the durable entries of a range. Returns false if the journal has dropped some, or cannot be read.
-    pub(crate) fn visit_entries(&self, range: DiscardedRange, visit: &mut dyn FnMut(Entry)) -> bool {
-        let journal = &self.write_path.journal;
-        if begins_after(journal, &self.state_transfer.adopted).get(range.replica) > range.after {
-            return false;
-        }
-        let mut from = journal.seek(range.replica.0, range.after + 1);
-        while from < journal.durable() {
-            let read = journal.read(from, CHUNK_BYTES, |record| {
-                if range.has(Dot::new(ReplicaId(record.replica), record.seq))
-                    && let Ok(entry) = Entry::decode(record.payload)
-                {
-                    visit(entry);
-                }
-                ControlFlow::Continue(())
-            });
-            match read {
-                Ok(next) if next > from => from = next,
-                outcome => return outcome.is_ok(),
-            }
-        }
-        true
     }
 
     /// Adds encoded entries to a table's stranded writes, each under its id.
@@ -321,3 +268,64 @@ const NAME_BYTES_MAX: usize = 1024;
 const SPANS_AT_ONCE: usize = 250_000;
 const CHUNK_BYTES: usize = 1 << 20;
 const BATCH_BYTES: usize = 1 << 20;
+
+/// An entry without its discarded ops; `None` if no op is discarded.
+pub(crate) fn as_it_counts(tables: &Tables, entry: &Entry) -> Option<(Entry, Bytes)> {
+    let is_discarded = |op: &Op| op.key().is_some_and(|key| tables.is_op_discarded(entry.anchor(), key, entry.dot));
+    if tables.homes().discards.is_empty() || !entry.ops.iter().any(is_discarded) {
+        return None;
+    }
+    let ops = entry.ops.iter().filter(|op| !is_discarded(op)).cloned().collect();
+    Some(encoded(Entry { ops, ..entry.clone() }))
+}
+
+/// The placement version that a peer must report before it gets entries; 0 if no failover has discarded writes.
+/// Otherwise its rows, and so its backups, could have both a discarded payment and the one that replaced it.
+pub(crate) fn version_with_failovers(tables: &Tables) -> u64 {
+    // Below this level, one cut link can keep the catalogue from a node for as long as it lasts.
+    let is_required = !tables.homes().discards.is_empty() && tables.level() >= Level::LIFECYCLE;
+    if is_required { tables.placement_version() } else { 0 }
+}
+
+/// The given nodes that know which writes are discarded, and have passed all of those that are applied here. The
+/// records of any other node may still contain discarded writes, or may not show that they must be removed.
+pub(crate) fn past_discarded(tables: &Tables, replicator: &Replicator<Received>, nodes: Vec<NodeId>) -> Vec<NodeId> {
+    if tables.homes().discards.is_empty() {
+        return nodes;
+    }
+    let (applied, mut passed) = (replicator.applied(), VersionVector::new());
+    for discard in tables.homes().discards.values().flatten() {
+        passed.raise(discard.replica, applied.get(discard.replica).min(discard.upto));
+    }
+    let is_past = |view: &PeerView| view.placement >= tables.placement_version() && view.have.covers_all(&passed);
+    let past: BTreeSet<NodeId> = replicator.peers().filter(|(_, view)| is_past(view)).map(|(node, _)| node).collect();
+    nodes.into_iter().filter(|node| past.contains(node)).collect()
+}
+
+/// Visits the durable entries of a range. Returns false if the journal has dropped some, or cannot be read.
+pub(crate) fn visit_entries(
+    adopted: &VersionVector,
+    journal: &Journal,
+    range: DiscardedRange,
+    visit: &mut dyn FnMut(Entry),
+) -> bool {
+    if begins_after(journal, adopted).get(range.replica) > range.after {
+        return false;
+    }
+    let mut from = journal.seek(range.replica.0, range.after + 1);
+    while from < journal.durable() {
+        let read = journal.read(from, CHUNK_BYTES, |record| {
+            if range.has(Dot::new(ReplicaId(record.replica), record.seq))
+                && let Ok(entry) = Entry::decode(record.payload)
+            {
+                visit(entry);
+            }
+            ControlFlow::Continue(())
+        });
+        match read {
+            Ok(next) if next > from => from = next,
+            outcome => return outcome.is_ok(),
+        }
+    }
+    true
+}

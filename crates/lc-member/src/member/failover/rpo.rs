@@ -5,12 +5,14 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_core::{Hlc, NodeId};
+use lc_core::{Hlc, NodeId, ReplicaId};
 use lc_crdt::{Entry, Op};
 use lc_policy::{KeyClass, Table, Tables};
 
 use crate::Label;
-use crate::member::reads::requests::{Settled, Ticket};
+use crate::member::ack_waiters::is_whole_at;
+use crate::member::reads::requests::{Requests, Settled, Ticket};
+use crate::member::write_path::WritePath;
 use crate::member::{Member, Outgoing};
 use crate::wire::{self, Answer, Ask};
 
@@ -121,17 +123,52 @@ impl UnreplicatedRequest {
     }
 }
 
+impl WritePath {
+    fn read_unreplicated(&self, tables: &Arc<Tables>, me: ReplicaId, searches: Vec<Search>) -> UnreplicatedSearch {
+        let held = searches.iter().map(|search| search.held).min().unwrap_or(u64::MAX);
+        let mut found = UnreplicatedSearch { tables: tables.clone(), searches, entries: Vec::new() };
+        if held >= self.last_seq {
+            return found;
+        }
+        let (mut from, mut looked) = (self.journal.seek(me.0, held + 1), 0);
+        while from < self.journal.durable() {
+            let start = from;
+            let read = self.journal.read(from, CHUNK_BYTES, |record| {
+                looked += record.payload.len();
+                if record.replica == me.0 && record.seq > held {
+                    found.entries.push(record.payload);
+                }
+                ControlFlow::Continue(())
+            });
+            from = read.unwrap_or(start);
+            if from == start || looked > LOOKED_BYTES_MAX {
+                found.searches.iter_mut().for_each(|search| search.unreplicated.at_least = true);
+                break;
+            }
+        }
+        found
+    }
+}
+
+impl Requests {
+    pub(crate) fn on_unreplicated(&mut self, from: NodeId, ticket: Ticket, tables: Vec<UnreplicatedTable>) {
+        if self.questions.remove(&ticket) == Some(from) {
+            self.settle(ticket, Settled::Unreplicated(tables));
+        }
+    }
+}
+
 impl Member {
     /// Begins to count this node's writes to `table` that no other region has. Reads the journal from the other
     /// regions' position, usually a few entries, and stops after 8 MiB.
     pub fn unreplicated(&self, table: &Table) -> UnreplicatedSearch {
-        self.read_unreplicated(vec![self.search(table)])
+        self.write_path.read_unreplicated(&self.tables, self.me, vec![self.search(table)])
     }
 
     /// The same for every table in this region.
     pub fn unreplicated_now(&self) -> UnreplicatedSearch {
         let here = self.tables.iter().filter(|table| table.is_held_in(&self.settings.region));
-        self.read_unreplicated(here.map(|table| self.search(table)).collect())
+        self.write_path.read_unreplicated(&self.tables, self.me, here.map(|table| self.search(table)).collect())
     }
 
     /// The same for another node; `None` if it gets no responses. [`Member::frame`] would count under the lock.
@@ -146,7 +183,7 @@ impl Member {
     fn search(&self, table: &Table) -> Search {
         let peers = self.replicator.peers().filter(|(node, peer)| {
             let region = self.region_of(*node);
-            region != self.settings.region && table.is_held_in(region) && self.is_whole_at(peer)
+            region != self.settings.region && table.is_held_in(region) && is_whole_at(&self.tables, peer)
         });
         let held = peers.map(|(_, peer)| peer.have.get(self.me)).max();
         let writes = held.map(|_| 0);
@@ -158,31 +195,6 @@ impl Member {
         }
     }
 
-    fn read_unreplicated(&self, searches: Vec<Search>) -> UnreplicatedSearch {
-        let held = searches.iter().map(|search| search.held).min().unwrap_or(u64::MAX);
-        let mut found = UnreplicatedSearch { tables: self.tables.clone(), searches, entries: Vec::new() };
-        if held >= self.write_path.last_seq {
-            return found;
-        }
-        let (mut from, mut looked) = (self.write_path.journal.seek(self.me.0, held + 1), 0);
-        while from < self.write_path.journal.durable() {
-            let start = from;
-            let read = self.write_path.journal.read(from, CHUNK_BYTES, |record| {
-                looked += record.payload.len();
-                if record.replica == self.me.0 && record.seq > held {
-                    found.entries.push(record.payload);
-                }
-                ControlFlow::Continue(())
-            });
-            from = read.unwrap_or(start);
-            if from == start || looked > LOOKED_BYTES_MAX {
-                found.searches.iter_mut().for_each(|search| search.unreplicated.at_least = true);
-                break;
-            }
-        }
-        found
-    }
-
     /// Asks another node for its [`Member::unreplicated_now`]. The ticket settles with [`Settled::Unreplicated`] if the node answers.
     pub fn ask_unreplicated(&mut self, to: NodeId, keys_max: usize, out: &mut Vec<Outgoing>) -> Ticket {
         let ticket = self.exchange.requests.ticket();
@@ -190,12 +202,6 @@ impl Member {
         let ask = Ask::Unreplicated { keys_max: keys_max.min(KEYS_COUNTED) as u32 };
         out.push(Outgoing::metadata(to, wire::encode_ask(ticket.0, &ask)));
         ticket
-    }
-
-    pub(crate) fn on_unreplicated(&mut self, from: NodeId, ticket: Ticket, tables: Vec<UnreplicatedTable>) {
-        if self.exchange.requests.questions.remove(&ticket) == Some(from) {
-            self.exchange.requests.settle(ticket, Settled::Unreplicated(tables));
-        }
     }
 }
 

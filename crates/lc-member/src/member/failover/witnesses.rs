@@ -9,7 +9,23 @@ use lc_core::NodeId;
 use lc_policy::{Report, Witnesses};
 use lc_repl::Time;
 
+use super::promotion::FailoverState;
+use crate::Settings;
 use crate::member::Member;
+
+impl FailoverState {
+    fn peers_to_exclude(&self, settings: &Settings, now: Time, recorded: &Witnesses) -> BTreeSet<u16> {
+        let leases = self.leases.lock();
+        let works = |node: NodeId| leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
+        // A partitioned primary must not exclude the majority. In a cluster of three, no failover can follow another failure.
+        let may_add = settings.peers.len() >= PEERS_MIN && leases.hears_majority(now, works);
+        let is_excluded = |node: &NodeId| match recorded.excluded.contains_key(&node.0) {
+            true => !works(*node),
+            false => may_add && !works(*node) && (leases.hears(now, *node) || !leases.stands_by(now, *node)),
+        };
+        settings.peers.iter().map(|peer| peer.node).filter(is_excluded).map(|node| node.0).collect()
+    }
+}
 
 impl Member {
     /// The report that the catalogue lacks, if any.
@@ -20,7 +36,11 @@ impl Member {
         let known: BTreeSet<u16> = self.settings.peers.iter().map(|peer| peer.node.0).collect();
         // A node that has lost its data does not know its last entry, so it must not confirm an exclusion.
         let knows_last = !self.health.is_unconfirmed() && self.health.complete().is_ok();
-        let excluded = if is_primary && knows_last { self.peers_to_exclude(now, recorded) } else { BTreeSet::new() };
+        let excluded = if is_primary && knows_last {
+            self.failover.peers_to_exclude(&self.settings, now, recorded)
+        } else {
+            BTreeSet::new()
+        };
         let can_write = !self.tables.needs_leases() || self.readiness().fault().is_none();
         let is_news = is_primary && !known.is_subset(&recorded.known)
             || !excluded.iter().eq(recorded.excluded.keys())
@@ -34,18 +54,6 @@ impl Member {
     pub(crate) fn is_health_recorded(&self) -> bool {
         let recorded = self.tables.homes().witnesses.get(&self.settings.node);
         self.readiness().fault().is_none() || recorded.is_some_and(|witnesses| witnesses.cannot_write)
-    }
-
-    fn peers_to_exclude(&self, now: Time, recorded: &Witnesses) -> BTreeSet<u16> {
-        let leases = self.failover.leases.lock();
-        let works = |node: NodeId| leases.readiness_of(now, node).is_some_and(|it| !it.is_disk_down());
-        // A partitioned primary must not exclude the majority. In a cluster of three, no failover can follow another failure.
-        let may_add = self.settings.peers.len() >= PEERS_MIN && leases.hears_majority(now, works);
-        let is_excluded = |node: &NodeId| match recorded.excluded.contains_key(&node.0) {
-            true => !works(*node),
-            false => may_add && !works(*node) && (leases.hears(now, *node) || !leases.stands_by(now, *node)),
-        };
-        self.settings.peers.iter().map(|peer| peer.node).filter(is_excluded).map(|node| node.0).collect()
     }
 }
 

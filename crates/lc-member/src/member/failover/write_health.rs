@@ -30,11 +30,28 @@ fn stalled_for<T: PartialEq>(watch: &mut Option<(T, Time)>, pending: Option<T>, 
     watch.as_ref().map_or(Time::ZERO, |(_, waited)| *waited)
 }
 
+impl WriteHealth {
+    pub(crate) fn is_draining(&self) -> bool {
+        self.is_draining
+    }
+
+    /// How long ago this node began to stop.
+    pub(crate) fn stopping_for(&self, now: Time) -> Option<Time> {
+        self.stopping_since.map(|since| now.saturating_sub(since))
+    }
+
+    /// How long this node has had a fault that makes it refuse writes.
+    pub(crate) fn faulty_for(&self, now: Time) -> Option<Time> {
+        self.fault_since.map(|since| now.saturating_sub(since))
+    }
+}
+
 impl Member {
     /// This node's ability to execute writes.
     pub fn readiness(&self) -> Readiness {
         let space = &self.upkeep.space;
-        let is_behind = || self.is_transferring() || self.is_rebuilding() || !self.records.missing.is_empty();
+        let is_behind =
+            || self.is_transferring() || self.upkeep.disk_repair.is_rebuilding() || !self.records.missing.is_empty();
         match () {
             () if self.health.disk_failure().is_some() => Readiness::DiskFailed,
             () if space.stalled.is_some() => Readiness::DiskStalled,
@@ -44,7 +61,9 @@ impl Member {
             () if self.failover.health.stopping_since.is_some() => Readiness::Stopping,
             () if space.is_low() => Readiness::DiskLow,
             () if self.health.clock_apart().is_some() => Readiness::ClockApart,
-            () if self.health.executes_writes().is_err() || is_behind() || self.is_draining() => Readiness::Busy,
+            () if self.health.executes_writes().is_err() || is_behind() || self.failover.health.is_draining() => {
+                Readiness::Busy
+            }
             () => Readiness::Ready,
         }
     }
@@ -62,7 +81,7 @@ impl Member {
 
     /// Begins an orderly stop: this node hands its tables over and accepts no new ones.
     pub fn begin_stop(&mut self) {
-        let now = self.last_time();
+        let now = self.failover.last_time();
         self.failover.health.stopping_since.get_or_insert(now);
     }
 
@@ -70,20 +89,6 @@ impl Member {
     /// it still takes part in the failover of other nodes.
     pub fn set_draining(&mut self, is_draining: bool) {
         self.failover.health.is_draining = is_draining;
-    }
-
-    pub(crate) fn is_draining(&self) -> bool {
-        self.failover.health.is_draining
-    }
-
-    /// How long ago this node began to stop.
-    pub(crate) fn stopping_for(&self, now: Time) -> Option<Time> {
-        self.failover.health.stopping_since.map(|since| now.saturating_sub(since))
-    }
-
-    /// How long this node has had a fault that makes it refuse writes.
-    pub(crate) fn faulty_for(&self, now: Time) -> Option<Time> {
-        self.failover.health.fault_since.map(|since| now.saturating_sub(since))
     }
 
     /// Detects a stalled disk, and determines whether to give up the lease. Call with each tick.
@@ -95,14 +100,14 @@ impl Member {
         let readiness = self.readiness();
         let since = self.failover.health.fault_since;
         self.failover.health.fault_since = readiness.fault().map(|_| since.unwrap_or(now));
-        let is_overdue = self.faulty_for(now).is_some_and(|lasted| lasted >= RESIGN_AFTER);
+        let is_overdue = self.failover.health.faulty_for(now).is_some_and(|lasted| lasted >= RESIGN_AFTER);
         self.failover.health.resigns = (readiness.is_disk_down() || is_overdue) && self.has_healthy_successor(now);
     }
 
     fn look_for_stall(&mut self, now: Time) {
         let is_trying = self.health.writable().is_ok() && !self.upkeep.space.is_used_up();
         let sync = (is_trying && self.wants_sync()).then(|| self.durable());
-        let holds_writers_back = self.must_writers_wait_for_flush() && !self.is_rebuilding();
+        let holds_writers_back = self.must_writers_wait_for_flush() && !self.upkeep.disk_repair.is_rebuilding();
         let flush = (is_trying && holds_writers_back).then_some(self.counters.flushes);
         let health = &mut self.failover.health;
         // A pause of the whole process says nothing about the disk.

@@ -94,7 +94,10 @@ impl Member {
         request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
-        let is_excluded = self.check_receiver(origin.route.node, &request.write.sample_keys(&self.tables)).is_err();
+        let is_excluded = self
+            .settings
+            .check_receiver(&self.tables, origin.route.node, &request.write.sample_keys(&self.tables))
+            .is_err();
         let blocked = &mut self.exchange.forwarding.primary.blocked.0;
         let Some(command) = blocked.iter_mut().find(|command| command.origin.request_id() == origin.request_id())
         else {
@@ -128,7 +131,14 @@ impl Member {
                 }
                 Ok(Step::Done(executed)) => self.exchange.forwarding.primary.finish(command.origin, executed),
                 Ok(Step::ContinuesLong) => {}
-                Err(why) => self.refuse(&command.origin, &command.request, &why.to_string(), out),
+                Err(why) => self.exchange.forwarding.primary.refuse(
+                    &self.settings,
+                    &self.tables,
+                    &command.origin,
+                    &command.request,
+                    &why.to_string(),
+                    out,
+                ),
             }
             self.leave_wait_queue(command.ticket);
         }
@@ -143,7 +153,7 @@ impl Member {
     ) -> Result<Step, Error> {
         let (request, sender) = (&command.request, command.origin.route.node);
         let (keys, takes) = (queued_keys(&request.write), request.write.takes());
-        self.check_receiver(sender, &request.write.sample_keys(&self.tables))?;
+        self.settings.check_receiver(&self.tables, sender, &request.write.sample_keys(&self.tables))?;
         // A sender of an earlier release cannot confirm, so only its link shows whether it is still connected.
         let can_confirm = request.target.is_some();
         let is_silent = !can_confirm && !self.has_live_link(now, sender);
@@ -188,9 +198,9 @@ impl Member {
         let route = command.origin.route;
         let rtt = route.via.map_or(self.replicator.rtt(route.node).unwrap_or_default(), |_| RELAYED_RTT);
         command.state = State::Offered(now + rtt * 2 + CONFIRMATION_MARGIN);
-        self.send_message(route, &Forwarding::Available { id: command.origin.id }, out);
+        route.send_message(&self.settings, &self.tables, &Forwarding::Available { id: command.origin.id }, out);
         self.exchange.waiters.reserve(command.ticket);
-        self.call_waiters();
+        self.exchange.call_waiters();
     }
 }
 

@@ -6,13 +6,14 @@
 use std::collections::VecDeque;
 
 use lc_db::primary_of;
-use lc_policy::Primary;
+use lc_policy::{Primary, Tables};
 use lc_repl::Time;
 
 use super::routes::Route;
-use crate::Outgoing;
 use crate::member::Member;
+use crate::member::failover::promotion::FailoverState;
 use crate::wire::WriteRequest;
+use crate::{Outgoing, Settings};
 
 /// The waiting requests, in the order of their arrival.
 #[derive(Default)]
@@ -43,7 +44,10 @@ impl Member {
         let deferred = &self.exchange.forwarding.deferred;
         let follows = request.after.is_some() && !deferred.is_empty();
         // The client of a blocking pop may be gone after the wait, and its element would be lost.
-        if deferred.is_resuming || !(follows || self.is_early(request)) || request.write.takes() {
+        if deferred.is_resuming
+            || !(follows || is_early(&self.settings, &self.tables, &self.failover, request))
+            || request.write.takes()
+        {
             return false;
         }
         let bytes = super::sender::request_bytes(&request.write) + size_of::<Waiting>();
@@ -60,7 +64,9 @@ impl Member {
     pub(super) fn resume_deferred(&mut self, (now, wall_ms): (Time, u64), out: &mut Vec<Outgoing>) {
         let is_due = |member: &Member| {
             let first = member.exchange.forwarding.deferred.queue.front();
-            first.is_some_and(|first| now >= first.until || !member.is_early(&first.request))
+            first.is_some_and(|first| {
+                now >= first.until || !is_early(&member.settings, &member.tables, &member.failover, &first.request)
+            })
         };
         self.exchange.forwarding.deferred.is_resuming = true;
         while is_due(self)
@@ -71,23 +77,23 @@ impl Member {
         }
         self.exchange.forwarding.deferred.is_resuming = false;
     }
-
-    /// True if this node has yet to learn that it is the primary, or still awaits the previous primary's last entry.
-    fn is_early(&self, request: &WriteRequest) -> bool {
-        let is_behind = request.target.is_some_and(|target| target.version > self.tables.version);
-        if !is_behind && self.tables.homes().moving.is_empty() {
-            return false;
-        }
-        let keys = request.write.routing_keys(&self.tables);
-        match primary_of(&self.tables, &keys) {
-            Ok(Primary::Node(node, _)) if node == self.settings.node => {
-                !keys.iter().all(|key| self.has_previous_writes(key))
-            }
-            _ => is_behind,
-        }
-    }
 }
 
 /// Longer than the largest round trip.
 const WAIT_MAX: Time = Time::from_millis(400);
 const BYTES_MAX: usize = 8 << 20;
+
+/// True if this node has yet to learn that it is the primary, or still awaits the previous primary's last entry.
+fn is_early(settings: &Settings, tables: &Tables, failover: &FailoverState, request: &WriteRequest) -> bool {
+    let is_behind = request.target.is_some_and(|target| target.version > tables.version);
+    if !is_behind && tables.homes().moving.is_empty() {
+        return false;
+    }
+    let keys = request.write.routing_keys(tables);
+    match primary_of(tables, &keys) {
+        Ok(Primary::Node(node, _)) if node == settings.node => {
+            !keys.iter().all(|key| failover.has_previous_writes(settings, tables, key))
+        }
+        _ => is_behind,
+    }
+}

@@ -11,20 +11,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
 use lc_db::across::{Facts, Foreign, Step};
-use lc_db::{Again, Error, Message, Reply, Txn};
+use lc_db::{AckRequirement, Again, Error, ForwardedWrite, Message, Reply, Txn};
 use lc_journal::Position;
-use lc_repl::{Input, Time};
+use lc_policy::Tables;
+use lc_repl::{Input, Replicator, Time};
 
 use super::blocked::Blocked;
 use super::large_replies::LargeReplies;
 use super::primary_lookup::Executor;
+use super::recent_writes::RecentWrites;
 use super::routes::Route;
 use super::transactions::across::{owns, serving};
 use crate::member::commit::dependency_on_locks;
+use crate::member::slices::batches::Received;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
 use crate::wire::{self, Answer, ForwardOutcome, Forwarding, Intent, Target, WriteRequest};
-use crate::{Attempts, Label, LongWrite, MAX_FRAME_BYTES, Outgoing, Write, Written};
+use crate::{Attempts, Label, LongWrite, MAX_FRAME_BYTES, Outgoing, Settings, Write, Written};
 
 mod long_requests;
 
@@ -223,28 +226,128 @@ impl Primary {
     fn frame(&self, id: u64, outcome: ForwardOutcome) -> Bytes {
         wire::encode_answer(id, &Answer::ForwardOutcome { by: self.process, outcome })
     }
-}
 
-impl Member {
     /// Sends this process's number to each reachable node, which must include it in its requests.
-    pub(super) fn introduce(&mut self, out: &mut Vec<Outgoing>) {
-        if !self.tables.has_primaries() {
+    pub(super) fn introduce(&mut self, tables: &Tables, replicator: &Replicator<Received>, out: &mut Vec<Outgoing>) {
+        if !tables.has_primaries() {
             return;
         }
-        let primary = &mut self.exchange.forwarding.primary;
-        for (to, _) in self.replicator.peers().filter(|(node, _)| self.replicator.is_up(*node)) {
-            if primary.introduced.insert(to) {
+        for (to, _) in replicator.peers().filter(|(node, _)| replicator.is_up(*node)) {
+            if self.introduced.insert(to) {
                 let outcome = ForwardOutcome::NotHere { why: String::new(), attempt: 0 };
-                out.push(Outgoing::metadata(to, primary.frame(NO_REQUEST, outcome)));
+                out.push(Outgoing::metadata(to, self.frame(NO_REQUEST, outcome)));
             }
         }
     }
 
-    pub(super) fn send_identity(&self, to: Route, probed: Option<Time>, out: &mut Vec<Outgoing>) {
-        let target = Target { process: self.exchange.forwarding.primary.process, version: self.tables.version };
-        self.send_message(to, &Forwarding::Identity { target, probed }, out);
+    pub(super) fn send_identity(
+        &self,
+        settings: &Settings,
+        tables: &Tables,
+        to: Route,
+        probed: Option<Time>,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let target = Target { process: self.process, version: tables.version };
+        to.send_message(settings, tables, &Forwarding::Identity { target, probed }, out);
     }
 
+    fn answer_again(
+        &mut self,
+        settings: &Settings,
+        tables: &Tables,
+        now: Time,
+        origin: Origin,
+        cached: Bytes,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let large = &mut self.large_replies;
+        let request = origin.request_id();
+        if !large.has(request) {
+            origin.route.send_frame(settings, tables, cached, origin.label, out);
+        } else if let Some(frame) = large.resend(now, request) {
+            send_large(settings, tables, origin, frame, out);
+        }
+    }
+
+    /// Tells the sender that its write was not executed, so that it may send it again, here or elsewhere.
+    pub(super) fn refuse(
+        &mut self,
+        settings: &Settings,
+        tables: &Tables,
+        origin: &Origin,
+        request: &WriteRequest,
+        why: &str,
+        out: &mut Vec<Outgoing>,
+    ) {
+        // The reason may name a key.
+        let may_explain =
+            settings.check_receiver(tables, origin.route.node, &request.write.sample_keys(tables)).is_ok();
+        let (why, label) = if may_explain { (why, origin.label.clone()) } else { ("", Label::Metadata) };
+        let (primary, attempt) = (self, request.attempt);
+        primary.set_state(origin, State::Refused(attempt));
+        // An earlier process may have executed the write, so this process cannot report it as not executed. Without an
+        // answer the sender retries.
+        if !request.is_lost && !primary.is_first_recipient(request) {
+            return;
+        }
+        let frame = primary.frame(origin.id, ForwardOutcome::NotHere { why: why.to_owned(), attempt });
+        origin.route.send_frame(settings, tables, frame, label, out);
+    }
+}
+
+impl super::Forwarding {
+    /// Drops the nil that a blocking command got in an earlier term, because another primary may have popped an element
+    /// for it since. Other answers stay: only this cache knows that this process has executed their writes.
+    fn forget_outdated_answer(&mut self, tables: &Tables, from: NodeId, id: u64, request: &WriteRequest) {
+        if request.is_lost
+            && let Some(sender) = self.primary.senders.get_mut(&(from, request.asker))
+            && let Some(State::Answered(_, Some(version))) = sender.requests.get(&id)
+            && request.write.is_blocking()
+            && let Some(target) = request.target.filter(|target| target.version > *version)
+            && let keys = request.write.routing_keys(tables)
+            && !self.terms.is_current(tables, &keys, *version)
+            && self.terms.is_current(tables, &keys, target.version)
+        {
+            sender.requests.remove(&id);
+        }
+    }
+
+    /// Refuses a request that was sent in an earlier term, and returns false then.
+    fn check_term(
+        &mut self,
+        settings: &Settings,
+        tables: &Tables,
+        origin: &Origin,
+        request: &WriteRequest,
+        out: &mut Vec<Outgoing>,
+    ) -> bool {
+        let (terms, keys) = (&self.terms, request.write.routing_keys(tables));
+        let is_current = request.target.is_none_or(|target| terms.is_current(tables, &keys, target.version));
+        if !is_current {
+            self.primary.send_identity(settings, tables, origin.route, None, out);
+            self.primary.refuse(
+                settings,
+                tables,
+                origin,
+                request,
+                "the primary has changed since the write was sent",
+                out,
+            );
+        }
+        is_current
+    }
+}
+
+impl Settings {
+    /// The copies that a forwarded write needs in a cluster of this size.
+    fn ack_requirement_of(&self, tables: &Tables, write: &ForwardedWrite) -> Result<Option<AckRequirement>, Error> {
+        let nodes: Vec<NodeId> = self.peers.iter().map(|peer| peer.node).chain([self.node]).collect();
+        write.ack_requirement(tables, self.region_count_of(tables, &nodes), &self.region, self.zone_count_of(&nodes))
+    }
+}
+
+impl Member {
     /// Handles an attempt of a forwarded write that came over the sender's own link.
     pub(in crate::member) fn on_forwarded(
         &mut self,
@@ -265,14 +368,16 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         self.note_time(now);
-        if self.waits_for_long_request(route, id, request) || self.defer(now, route, id, request) {
+        if self.exchange.forwarding.primary.waits_for_long_request(route, id, request)
+            || self.defer(now, route, id, request)
+        {
             return;
         }
-        self.forget_outdated_answer(route.node, id, request);
+        self.exchange.forwarding.forget_outdated_answer(&self.tables, route.node, id, request);
         let primary = &mut self.exchange.forwarding.primary;
         if request.target.is_some_and(|target| target.process != primary.process) {
             // An earlier process may have executed another copy of this attempt. The sender's retry will be marked as such.
-            return self.send_identity(route, None, out);
+            return self.exchange.forwarding.primary.send_identity(&self.settings, &self.tables, route, None, out);
         }
         let origin = Origin { route, asker: request.asker, id, label: Label::of_write(&request.write), attempts };
         let sender = primary.sender(now, route.node, request);
@@ -282,45 +387,13 @@ impl Member {
             _ if id < sender.settled_below => {}
             Some(State::Answered(frame, _)) => {
                 let cached = frame.clone();
-                self.answer_again(now, origin, cached, out);
+                self.exchange.forwarding.primary.answer_again(&self.settings, &self.tables, now, origin, cached, out);
             }
             Some(State::Accepted) => self.on_blocked_again((now, wall_ms), origin, request, out),
             Some(State::Refused(attempt) | State::Queued(attempt, _)) if request.attempt <= *attempt => {}
             Some(State::Queued(..)) => primary.set_queued(&origin, request.attempt),
             Some(State::Refused(_)) | None => self.accept((now, wall_ms), origin, (request, is_in_order), out),
         }
-    }
-
-    /// Drops the nil that a blocking command got in an earlier term, because another primary may have popped an element
-    /// for it since. Other answers stay: only this cache knows that this process has executed their writes.
-    fn forget_outdated_answer(&mut self, from: NodeId, id: u64, request: &WriteRequest) {
-        let forwarding = &mut self.exchange.forwarding;
-        if request.is_lost
-            && let Some(sender) = forwarding.primary.senders.get_mut(&(from, request.asker))
-            && let Some(State::Answered(_, Some(version))) = sender.requests.get(&id)
-            && request.write.is_blocking()
-            && let Some(target) = request.target.filter(|target| target.version > *version)
-            && let keys = request.write.routing_keys(&self.tables)
-            && !forwarding.terms.is_current(&self.tables, &keys, *version)
-            && forwarding.terms.is_current(&self.tables, &keys, target.version)
-        {
-            sender.requests.remove(&id);
-        }
-    }
-
-    fn answer_again(&mut self, now: Time, origin: Origin, cached: Bytes, out: &mut Vec<Outgoing>) {
-        let large = &mut self.exchange.forwarding.primary.large_replies;
-        let request = origin.request_id();
-        if !large.has(request) {
-            self.send_along(origin.route, cached, origin.label, out);
-        } else if let Some(frame) = large.resend(now, request) {
-            self.send_large(origin, frame, out);
-        }
-    }
-
-    fn send_large(&self, origin: Origin, frame: Bytes, out: &mut Vec<Outgoing>) {
-        self.send_message(origin.route, &Forwarding::LargeReply { id: origin.id, bytes: frame.len() as u64 }, out);
-        self.send_along(origin.route, frame, origin.label, out);
     }
 
     /// Executes a request that this process has not executed, or refuses it.
@@ -332,23 +405,19 @@ impl Member {
         out: &mut Vec<Outgoing>,
     ) {
         if !is_in_order {
-            self.refuse(&origin, request, "the connection's previous write has not been executed", out);
+            self.exchange.forwarding.primary.refuse(
+                &self.settings,
+                &self.tables,
+                &origin,
+                request,
+                "the connection's previous write has not been executed",
+                out,
+            );
         } else if !self.must_queue(&request.write) {
             self.execute_request((now, wall_ms), origin, request, out);
-        } else if self.check_term(&origin, request, out) {
+        } else if self.exchange.forwarding.check_term(&self.settings, &self.tables, &origin, request, out) {
             self.enqueue((now, wall_ms), (origin, request), (Vec::new(), None), out);
         }
-    }
-
-    /// Refuses a request that was sent in an earlier term, and returns false then.
-    fn check_term(&mut self, origin: &Origin, request: &WriteRequest, out: &mut Vec<Outgoing>) -> bool {
-        let (terms, keys) = (&self.exchange.forwarding.terms, request.write.routing_keys(&self.tables));
-        let is_current = request.target.is_none_or(|target| terms.is_current(&self.tables, &keys, target.version));
-        if !is_current {
-            self.send_identity(origin.route, None, out);
-            self.refuse(origin, request, "the primary has changed since the write was sent", out);
-        }
-        is_current
     }
 
     /// Executes a request that is in order and needs no further locks, or refuses it.
@@ -359,27 +428,34 @@ impl Member {
         request: &WriteRequest,
         out: &mut Vec<Outgoing>,
     ) {
-        if !self.check_term(&origin, request, out) {
+        if !self.exchange.forwarding.check_term(&self.settings, &self.tables, &origin, request, out) {
             return;
         }
         let (earlier, fetches) = lc_store::without_waiting_if(self.records.is_remote, || {
             let mark = self.mark_of_request(request, origin.id);
             let is_ready = matches!(self.executor_of(&request.write.routing_keys(&self.tables)), Ok(Executor::Here))
-                && !self.awaits_record(&mark);
+                && !self.records.awaits_record(&self.settings, &mark);
             is_ready.then(|| self.earlier_outcome((now, wall_ms), request, mark))
         });
         let Some(earlier) = earlier.filter(|_| fetches.is_empty()) else {
-            return self.refuse(&origin, request, "this node is not ready to be the primary", out);
+            return self.exchange.forwarding.primary.refuse(
+                &self.settings,
+                &self.tables,
+                &origin,
+                request,
+                "this node is not ready to be the primary",
+                out,
+            );
         };
         let Ok(again) = earlier else {
             let frame = self.exchange.forwarding.primary.frame(origin.id, ForwardOutcome::Unknown);
-            return self.send_along(origin.route, frame, Label::Metadata, out);
+            return origin.route.send_frame(&self.settings, &self.tables, frame, Label::Metadata, out);
         };
         // A client that has been blocked for a while may be gone by now, so its command pops only after a confirmation.
         let must_confirm = request.write.has_waited && request.target.is_some();
         let was_executed = again.as_ref().is_some_and(|again| again.reply.is_some());
         // Forgets the refusal of another write.
-        self.take_awaited_writes();
+        self.commits.take_awaited_writes();
         let outcome = match !was_executed && (must_confirm || request.intent == Intent::Cancel) {
             true => Some(Ok(Executed::without_write(Reply::NilArray))),
             false => {
@@ -401,28 +477,19 @@ impl Member {
                 self.send_outcomes(out);
             }
             // A script or a flush may have met a lock on a key that it has not declared.
-            Err(why) => match (self.take_awaited_writes(), self.locked_keys_beside(&request.write)) {
-                (None, locked) if locked.is_empty() => self.refuse(&origin, request, &why.to_string(), out),
+            Err(why) => match (self.commits.take_awaited_writes(), self.locked_keys_beside(&request.write)) {
+                (None, locked) if locked.is_empty() => self.exchange.forwarding.primary.refuse(
+                    &self.settings,
+                    &self.tables,
+                    &origin,
+                    request,
+                    &why.to_string(),
+                    out,
+                ),
                 (None, locked) => self.enqueue((now, wall_ms), (origin, request), (locked, None), out),
                 (awaited, _) => self.enqueue((now, wall_ms), (origin, request), (Vec::new(), awaited), out),
             },
         }
-    }
-
-    /// Tells the sender that its write was not executed, so that it may send it again, here or elsewhere.
-    pub(super) fn refuse(&mut self, origin: &Origin, request: &WriteRequest, why: &str, out: &mut Vec<Outgoing>) {
-        // The reason may name a key.
-        let may_explain = self.check_receiver(origin.route.node, &request.write.sample_keys(&self.tables)).is_ok();
-        let (why, label) = if may_explain { (why, origin.label.clone()) } else { ("", Label::Metadata) };
-        let (primary, attempt) = (&mut self.exchange.forwarding.primary, request.attempt);
-        primary.set_state(origin, State::Refused(attempt));
-        // An earlier process may have executed the write, so this process cannot report it as not executed. Without an
-        // answer the sender retries.
-        if !request.is_lost && !primary.is_first_recipient(request) {
-            return;
-        }
-        let frame = primary.frame(origin.id, ForwardOutcome::NotHere { why: why.to_owned(), attempt });
-        self.send_along(origin.route, frame, label, out);
     }
 
     /// The key under which the reply is stored. Only an earlier attempt can have chosen another key than a sample.
@@ -433,7 +500,7 @@ impl Member {
             write if is_first => write.sample_keys(&self.tables),
             write => write.keys(),
         };
-        self.mark_of(&keys, request.asker, id)
+        self.exchange.answered.mark_of(&self.tables, &self.records, &keys, request.asker, id)
     }
 
     /// The outcome of a request at an earlier primary, or at an earlier process of this node. `None` if neither received it.
@@ -452,8 +519,16 @@ impl Member {
         let by_clocks = if request.first_sent_ms == 0 { 0 } else { now_ms.saturating_sub(request.first_sent_ms) };
         let age_ms = request.asked_ms.max(by_clocks);
         let known = match request.is_lost {
-            true => self.again(now.saturating_sub(Time::from_millis(age_ms)), request.is_noted, mark),
-            false => self.again_here(now_ms, age_ms, request.is_noted, mark),
+            true => self.exchange.answered.again(
+                &self.tables,
+                &self.records,
+                now.saturating_sub(Time::from_millis(age_ms)),
+                request.is_noted,
+                mark,
+            ),
+            false => {
+                self.exchange.answered.again_here(&self.tables, &self.records, now_ms, age_ms, request.is_noted, mark)
+            }
         };
         if known.is_none() && !request.write.is_repeatable() { Err(UnknownOutcome) } else { Ok(known) }
     }
@@ -472,7 +547,7 @@ impl Member {
         let write = &request.write;
         let mut keys = write.keys();
         if write.spans_shards() {
-            keys.retain(|key| owns(self, key));
+            keys.retain(|key| owns(&self.tables, key));
             keys.extend(write.anchor.as_deref());
         }
         self.note_time(now);
@@ -484,17 +559,15 @@ impl Member {
             // Not for a lock request, which meets its own locks when it is repeated.
             self.check_is_primary(now, &keys)?;
         }
-        self.check_receiver(origin.route.node, &keys)?;
+        self.settings.check_receiver(&self.tables, origin.route.node, &keys)?;
         self.health.answers_clients().and_then(|()| self.check_merged()).map_err(Error::NoHome)?;
-        let nodes: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]).collect();
-        let (regions, zones) = (self.region_count_of(&nodes), self.zone_count_of(&nodes));
-        let ack_requirement = match write.ack_requirement(&self.tables, regions, &self.settings.region, zones) {
+        let ack_requirement = match self.settings.ack_requirement_of(&self.tables, write) {
             Ok(ack_requirement) => ack_requirement,
             Err(error) => return Ok(Some(Executed::without_write(Reply::Error(error)))),
         };
         let before = self.last_dot();
         let (outcome, touched) = self.observe(|member| {
-            if needs_watch_check(again) && member.has_written_watched(request) {
+            if needs_watch_check(again) && has_written_watched(&member.tables, &member.exchange.recently, request) {
                 let watched = write.watched_here(Some(&member.tables));
                 watched.for_each(|(key, ..)| member.records.note_touched(|it, tables| it.key(tables, key)));
                 return Ok(Some((Reply::NilArray, member.write_path.unsynced.wait_for(&keys))));
@@ -529,16 +602,8 @@ impl Member {
             };
             return Ok(Some(Executed { entry, wait, ticket, ..Executed::without_write(reply) }));
         }
-        self.count_forwarded_write(origin.route.node, &origin.label);
+        self.failover.count_forwarded_write(&self.settings, &self.tables, origin.route.node, &origin.label);
         Ok(Some(Executed { reply, entry: only(dot), wait, ticket, held_by: 1 }))
-    }
-
-    /// Whether a watched key has been written since `WATCH`, even if it has its old value again.
-    fn has_written_watched(&self, request: &WriteRequest) -> bool {
-        let mut watched = request.write.watched_here(Some(&self.tables));
-        // A sender of an earlier release does not report which writes it has seen. Any other may have seen none.
-        let is_reported = |seen: &VersionVector| self.tables.level() >= Level::LIFECYCLE || !seen.is_empty();
-        watched.any(|(key, _, seen)| is_reported(seen) && self.exchange.recently.is_changed(key_hash(key), seen))
     }
 
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {
@@ -547,7 +612,7 @@ impl Member {
         Execution {
             seed: origin.id ^ primary.process,
             mark: is_noted.then(|| self.mark_of_request(request, origin.id)),
-            attempt: self.executing_attempt().copied(),
+            attempt: self.exchange.forwarding.executing_attempt().copied(),
             foreign: self.exchange.forwarding.transactions.executing_foreign(),
             facts: request.write.step().map(|step| serving::facts(self, step)).unwrap_or_default(),
             free_bytes: primary.large_replies.free_bytes(),
@@ -598,7 +663,7 @@ impl Member {
             }
             Err(error @ (Error::JournalFull { .. } | Error::NoHome(_))) => Err(error),
             // A script accessed an undeclared key whose record is still being fetched.
-            Err(error @ Error::Rows(_)) if self.awaits_records() => Err(error),
+            Err(error @ Error::Rows(_)) if self.records.awaits_records(&self.settings) => Err(error),
             Err(error) if error.is_locked() => Err(error),
             Err(error) => Ok(Some((Reply::Error(error), wait))),
         }
@@ -626,7 +691,7 @@ impl Member {
 
     /// Sends the outcomes of writes that are durable and acknowledged.
     pub(in crate::member) fn send_outcomes(&mut self, out: &mut Vec<Outgoing>) {
-        let (durable, now) = (self.write_path.journal.durable(), self.last_time());
+        let (durable, now) = (self.write_path.journal.durable(), self.failover.last_time());
         let is_ready = |(_, executed): &mut (Origin, Executed)| {
             executed.ticket.is_none() && executed.wait.is_none_or(|wait| wait <= durable)
         };
@@ -643,8 +708,8 @@ impl Member {
                 primary.large_replies.release(request);
             }
             match primary.large_replies.keep(now, request, &frame) {
-                true => self.send_large(origin, frame, out),
-                false => self.send_along(origin.route, frame, origin.label, out),
+                true => send_large(&self.settings, &self.tables, origin, frame, out),
+                false => origin.route.send_frame(&self.settings, &self.tables, frame, origin.label, out),
             }
         }
     }
@@ -660,3 +725,21 @@ pub(super) const CACHED_BYTES_MAX: usize = 64 << 10;
 const ENVELOPE_BYTES_MAX: usize = 256;
 /// The largest forwarded write or reply. The rest of a frame is for version vectors and a relay's header.
 pub(super) const PAYLOAD_BYTES_MAX: usize = MAX_FRAME_BYTES - (128 << 10);
+
+fn send_large(settings: &Settings, tables: &Tables, origin: Origin, frame: Bytes, out: &mut Vec<Outgoing>) {
+    origin.route.send_message(
+        settings,
+        tables,
+        &Forwarding::LargeReply { id: origin.id, bytes: frame.len() as u64 },
+        out,
+    );
+    origin.route.send_frame(settings, tables, frame, origin.label, out);
+}
+
+/// Whether a watched key has been written since `WATCH`, even if it has its old value again.
+fn has_written_watched(tables: &Tables, recently: &RecentWrites, request: &WriteRequest) -> bool {
+    let mut watched = request.write.watched_here(Some(tables));
+    // A sender of an earlier release does not report which writes it has seen. Any other may have seen none.
+    let is_reported = |seen: &VersionVector| tables.level() >= Level::LIFECYCLE || !seen.is_empty();
+    watched.any(|(key, _, seen)| is_reported(seen) && recently.is_changed(key_hash(key), seen))
+}

@@ -3,10 +3,15 @@
 use lc_core::NodeId;
 use lc_crdt::Op;
 use lc_db::{LockMode, check_clears, fail_over_separately, needs_coordinator, needs_read_locks, primary_of};
-use lc_policy::{Primary, SqlKey, sql_database, table_of};
+use lc_policy::{Primary, SqlKey, Tables, sql_database, table_of};
 use lc_repl::Time;
 
+use crate::Settings;
 use crate::member::Member;
+use crate::member::failover::promotion::FailoverState;
+use crate::member::residency::check_slots;
+use crate::member::split::{check_not_paused, is_paused};
+use crate::member::storage::records::Records;
 
 /// The node that executes a write.
 pub(crate) enum Executor {
@@ -14,6 +19,41 @@ pub(crate) enum Executor {
     There(NodeId, String),
     /// No node can execute the write now: the primary is changing, or this node is the primary but is not ready or has no lease.
     Nobody,
+}
+
+impl Settings {
+    /// Refuses keys whose replies the placement check would block on the way to a node. A placement can come to exclude
+    /// the node's region while its write waits, and a split can give the keys to another shard.
+    pub(super) fn check_receiver(&self, tables: &Tables, node: NodeId, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
+        check_slots(tables, keys.iter().copied())?;
+        if tables.restricted().is_empty() {
+            return Ok(());
+        }
+        let region = if node == self.node { &self.region } else { self.region_of(tables, node) };
+        match keys.iter().find(|key| !tables.may_receive(region, key)) {
+            None => Ok(()),
+            Some(key) => Err(lc_db::Error::elsewhere(tables.of_key(key), region)),
+        }
+    }
+}
+
+impl Records {
+    /// Whether this node is fetching records from other nodes, after a rollback or a disk repair.
+    pub(crate) fn awaits_records(&self, settings: &Settings) -> bool {
+        !self.missing.is_empty() && !settings.peers.is_empty()
+    }
+
+    /// Whether this node is still fetching the record of a key.
+    pub(crate) fn awaits_record(&self, settings: &Settings, key: &[u8]) -> bool {
+        self.awaits_records(settings) && self.missing.has(key)
+    }
+}
+
+impl FailoverState {
+    /// True if failover is manual or this node holds its lease.
+    fn may_execute(&self, tables: &Tables, key: &[u8]) -> bool {
+        !tables.of_key(key).policy.failover.is_auto() || self.holds_lease()
+    }
 }
 
 impl Member {
@@ -39,7 +79,7 @@ impl Member {
     /// Fails unless this node may use these keys now: it is their primary and they are not locked, or the transaction
     /// that it is executing holds their locks.
     fn check_keys(&self, keys: &[&[u8]], mode: LockMode) -> Result<(), lc_db::Error> {
-        self.check_slots(keys.iter().copied())?;
+        check_slots(&self.tables, keys.iter().copied())?;
         let check_own = |keys: &[&[u8]]| match self.executor_of(keys) {
             Ok(Executor::Here) => self.check_unlocked(keys, mode),
             Err(error) if !needs_coordinator(&self.tables, keys) => Err(error),
@@ -48,25 +88,31 @@ impl Member {
             }
             Ok(_) => Err(self.no_home(keys)),
         };
-        if !self.is_committing() {
+        if !self.exchange.forwarding.is_committing() {
             return check_own(keys);
         }
-        keys.iter().filter(|key| !self.is_locked_for_commit(key, mode)).try_for_each(|key| check_own(&[key]))
+        keys.iter()
+            .filter(|key| !self.exchange.forwarding.is_locked_for_commit(key, mode))
+            .try_for_each(|key| check_own(&[key]))
     }
 
     /// Whether this node may write a key now of its own accord, for example because it has expired.
     pub(crate) fn executes_writes(&self, key: &[u8]) -> bool {
         self.tables.may_hold(&self.settings.region, key)
-            && !self.has_unguarded_write(key)
+            && !self.commits.has_unguarded_write(&self.tables, key)
             && self.check_keys(&[key], LockMode::Exclusive).is_ok()
     }
 
     pub(crate) fn executor_of(&self, keys: &[&[u8]]) -> Result<Executor, lc_db::Error> {
         Ok(match primary_of(&self.tables, keys)? {
-            _ if self.is_paused() => Executor::Nobody,
+            _ if is_paused(&self.tables) => Executor::Nobody,
             Primary::Anybody => Executor::Here,
             Primary::Node(node, region) if node != self.settings.node => Executor::There(node, region.to_owned()),
-            Primary::Node(..) if keys.iter().all(|key| self.is_ready(key) && self.may_execute(key)) => Executor::Here,
+            Primary::Node(..)
+                if keys.iter().all(|key| self.is_ready(key) && self.failover.may_execute(&self.tables, key)) =>
+            {
+                Executor::Here
+            }
             Primary::Node(..) | Primary::Changing => Executor::Nobody,
         })
     }
@@ -75,39 +121,15 @@ impl Member {
     /// needs a coordinator fails outside its transaction, and its sender then chooses an anchor.
     pub fn check_is_primary(&mut self, now: Time, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.note_time(now);
-        if !self.is_committing() && fail_over_separately(&self.tables, keys) {
+        if !self.exchange.forwarding.is_committing() && fail_over_separately(&self.tables, keys) {
             return Err(lc_db::Error::NoHome(LACKS_ANCHOR.into()));
         }
         self.check_keys(keys, LockMode::Shared)
     }
 
-    /// Refuses keys whose replies the placement check would block on the way to a node. A placement can come to exclude
-    /// the node's region while its write waits, and a split can give the keys to another shard.
-    pub(super) fn check_receiver(&self, node: NodeId, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
-        self.check_slots(keys.iter().copied())?;
-        if self.tables.restricted().is_empty() {
-            return Ok(());
-        }
-        let region = if node == self.settings.node { &self.settings.region } else { self.region_of(node) };
-        match keys.iter().find(|key| !self.tables.may_receive(region, key)) {
-            None => Ok(()),
-            Some(key) => Err(lc_db::Error::elsewhere(self.tables.of_key(key), region)),
-        }
-    }
-
     /// Whether this node has the current record of a key whose primary it is.
     pub(crate) fn is_ready(&self, key: &[u8]) -> bool {
-        self.has_floor(key) && self.has_rolled_back() && !self.awaits_record(key)
-    }
-
-    /// Whether this node is fetching records from other nodes, after a rollback or a disk repair.
-    pub(crate) fn awaits_records(&self) -> bool {
-        !self.records.missing.is_empty() && !self.settings.peers.is_empty()
-    }
-
-    /// Whether this node is still fetching the record of a key.
-    pub(crate) fn awaits_record(&self, key: &[u8]) -> bool {
-        self.awaits_records() && self.records.missing.has(key)
+        self.has_floor(key) && self.has_rolled_back() && !self.records.awaits_record(&self.settings, key)
     }
 
     /// Whether this node has applied all writes of earlier primaries. The last entries of a removed node may never arrive.
@@ -120,33 +142,21 @@ impl Member {
         let lacks_of_gone = || !self.settings.left.is_empty() && self.replicator.lacks_of(&self.settings.left);
         self.tables.floor(key).is_none_or(|floor| floor.iter().all(has))
             && !lacks_of_gone()
-            && self.has_previous_writes(key)
-    }
-
-    /// True if failover is manual or this node holds its lease.
-    fn may_execute(&self, key: &[u8]) -> bool {
-        !self.tables.of_key(key).policy.failover.is_auto() || self.holds_lease()
+            && self.failover.has_previous_writes(&self.settings, &self.tables, key)
     }
 
     /// Fails unless this node has every write of these keys that any client has seen. A read that needs locks
     /// fails outside its transaction.
     pub(crate) fn check_latest(&self, keys: &[&[u8]]) -> Result<(), lc_db::Error> {
         self.check_keys(keys, LockMode::Shared)?;
-        if !self.is_committing() && needs_read_locks(&self.tables, keys) {
+        if !self.exchange.forwarding.is_committing() && needs_read_locks(&self.tables, keys) {
             return Err(lc_db::Error::NoHome(LACKS_ANCHOR.into()));
         }
-        if self.holds_lease() { Ok(()) } else { Err(self.no_home(keys)) }
-    }
-
-    /// Whether a split, a move, or a change of a table's `writers`, keeps every node from executing a write of these keys.
-    pub(super) fn is_paused_for(&self, write: &lc_db::ForwardedWrite) -> bool {
-        let is_changing = |key: &&[u8]| self.tables.primary(key) == Ok(Primary::Changing);
-        let may_change = self.tables.preparing().is_some() || self.tables.slot_moves().frozen().is_some();
-        self.is_paused() || may_change && write.sample_keys(&self.tables).iter().any(is_changing)
+        if self.failover.holds_lease() { Ok(()) } else { Err(self.no_home(keys)) }
     }
 
     pub(crate) fn no_home(&self, keys: &[&[u8]]) -> lc_db::Error {
-        if let Err(paused) = self.check_not_paused() {
+        if let Err(paused) = check_not_paused(&self.tables) {
             return paused;
         }
         if keys.iter().any(|key| self.tables.slot_moves().is_frozen(key)) {
@@ -163,12 +173,12 @@ impl Member {
                     executed, retry on another node"
                     .to_owned()
             }
-            Ok(_) if is_primary() && !self.holds_lease() && self.tables.needs_leases() => {
+            Ok(_) if is_primary() && !self.failover.holds_lease() && self.tables.needs_leases() => {
                 "this node is the primary, but cannot reach a majority to renew its lease, so a failover may have \
                     replaced it; the command was not executed, retry"
                     .to_owned()
             }
-            Ok(_) if is_primary() && keys.iter().any(|key| self.awaits_record(key)) => {
+            Ok(_) if is_primary() && keys.iter().any(|key| self.records.awaits_record(&self.settings, key)) => {
                 "this node is the primary, but is still fetching the record from other regions; the command was not \
                     executed, retry"
                     .to_owned()
@@ -185,3 +195,10 @@ impl Member {
 }
 
 const LACKS_ANCHOR: &str = "the tables have changed; the command was not executed, retry";
+
+/// Whether a split, a move, or a change of a table's `writers`, keeps every node from executing a write of these keys.
+pub(super) fn is_paused_for(tables: &Tables, write: &lc_db::ForwardedWrite) -> bool {
+    let is_changing = |key: &&[u8]| tables.primary(key) == Ok(Primary::Changing);
+    let may_change = tables.preparing().is_some() || tables.slot_moves().frozen().is_some();
+    is_paused(tables) || may_change && write.sample_keys(tables).iter().any(is_changing)
+}

@@ -13,6 +13,7 @@ use lc_policy::{KeyClass, Tables, mark_of_question};
 use lc_repl::Time;
 
 use crate::member::Member;
+use crate::member::storage::records::Records;
 
 /// The latest replies, taken from the entries that carried them.
 #[derive(Default)]
@@ -105,6 +106,57 @@ impl ReplyCache {
         let Cached { dot, reply, anchor } = self.by_mark.get(mark)?;
         (!tables.is_op_discarded(anchor.as_deref(), mark, *dot)).then(|| reply.clone())
     }
+
+    /// The reply to a write, if it is known here. The outer `None` means that records cannot be read.
+    fn reply_of(&self, tables: &Tables, records: &Records, mark: &[u8]) -> Option<Option<Bytes>> {
+        // A node that was primary between the failed primary and this node may also have executed the write.
+        let repeated = View::new(records, NEVER_ENDED, 0).string(mark).ok()?;
+        Some(repeated.or_else(|| self.reply_at(mark, tables)))
+    }
+
+    /// The earlier outcome of a write that was sent to a previous process of this node `asked_ms` ago. `None` if it is
+    /// unknown whether that process executed it.
+    pub(crate) fn again_here(
+        &self,
+        tables: &Tables,
+        records: &Records,
+        now_ms: u64,
+        asked_ms: u64,
+        is_noted: bool,
+        mark: Bytes,
+    ) -> Option<Again> {
+        let reply = self.reply_of(tables, records, &mark)?;
+        let is_sure = self.own_from_ms.is_some_and(|from_ms| from_ms + asked_ms + LATE_MS < now_ms);
+        (reply.is_some() || is_noted && is_sure).then_some(Again { mark, reply })
+    }
+
+    /// The earlier outcome of a write that was sent to another node at `asked` or later. `None` if it is unknown
+    /// whether that node executed it. `is_noted` is true if that node had to store its reply.
+    pub(crate) fn again(
+        &self,
+        tables: &Tables,
+        records: &Records,
+        asked: Time,
+        is_noted: bool,
+        mark: Bytes,
+    ) -> Option<Again> {
+        let reply = self.reply_of(tables, records, &mark)?;
+        (reply.is_some() || is_noted && self.knows_since(asked)).then_some(Again { mark, reply })
+    }
+
+    /// The key under which the reply to a forwarded request is stored: where an earlier attempt stored it, or else beside
+    /// the request's most restricted key.
+    pub(crate) fn mark_of(&self, tables: &Tables, records: &Records, keys: &[&[u8]], asker: u64, number: u64) -> Bytes {
+        let beside = |key: &[u8]| Bytes::from(mark_of_question(key, asker, number));
+        let first = keys.first().copied().unwrap_or_default();
+        if tables.placement_version() == 0 || possible_reply_keys(keys).nth(1).is_none() {
+            return beside(first);
+        }
+        // Placements may have changed since an earlier attempt, and with them the most restricted key.
+        let stored =
+            possible_reply_keys(keys).map(beside).find(|mark| self.reply_of(tables, records, mark) != Some(None));
+        stored.unwrap_or_else(|| beside(reply_key(tables, keys).unwrap_or(first)))
+    }
 }
 
 impl Member {
@@ -130,41 +182,6 @@ impl Member {
             }
         }
         Ok(false)
-    }
-
-    /// The earlier outcome of a write that was sent to a previous process of this node `asked_ms` ago. `None` if it is
-    /// unknown whether that process executed it.
-    pub(crate) fn again_here(&self, now_ms: u64, asked_ms: u64, is_noted: bool, mark: Bytes) -> Option<Again> {
-        let reply = self.reply_of(&mark)?;
-        let is_sure = self.exchange.answered.own_from_ms.is_some_and(|from_ms| from_ms + asked_ms + LATE_MS < now_ms);
-        (reply.is_some() || is_noted && is_sure).then_some(Again { mark, reply })
-    }
-
-    /// The earlier outcome of a write that was sent to another node at `asked` or later. `None` if it is unknown
-    /// whether that node executed it. `is_noted` is true if that node had to store its reply.
-    pub(crate) fn again(&self, asked: Time, is_noted: bool, mark: Bytes) -> Option<Again> {
-        let reply = self.reply_of(&mark)?;
-        (reply.is_some() || is_noted && self.exchange.answered.knows_since(asked)).then_some(Again { mark, reply })
-    }
-
-    /// The key under which the reply to a forwarded request is stored: where an earlier attempt stored it, or else beside
-    /// the request's most restricted key.
-    pub(crate) fn mark_of(&self, keys: &[&[u8]], asker: u64, number: u64) -> Bytes {
-        let beside = |key: &[u8]| Bytes::from(mark_of_question(key, asker, number));
-        let first = keys.first().copied().unwrap_or_default();
-        if self.tables.placement_version() == 0 || possible_reply_keys(keys).nth(1).is_none() {
-            return beside(first);
-        }
-        // Placements may have changed since an earlier attempt, and with them the most restricted key.
-        let stored = possible_reply_keys(keys).map(beside).find(|mark| self.reply_of(mark) != Some(None));
-        stored.unwrap_or_else(|| beside(reply_key(&self.tables, keys).unwrap_or(first)))
-    }
-
-    /// The reply to a write, if it is known here. The outer `None` means that records cannot be read.
-    fn reply_of(&self, mark: &[u8]) -> Option<Option<Bytes>> {
-        // A node that was primary between the failed primary and this node may also have executed the write.
-        let repeated = View::new(&self.records, NEVER_ENDED, 0).string(mark).ok()?;
-        Some(repeated.or_else(|| self.exchange.answered.reply_at(mark, &self.tables)))
     }
 }
 

@@ -8,11 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use lc_core::{Level, NodeId};
-use lc_repl::Time;
+use lc_policy::Tables;
+use lc_repl::{Replicator, Time};
 
 use crate::member::Member;
+use crate::member::slices::batches::Received;
+use crate::outline::Outlines;
 use crate::wire::{self, Forwarding as Message, Target};
-use crate::{Label, Outgoing};
+use crate::{Label, Outgoing, Settings};
 
 /// A node, and the node that relays frames to and from it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -24,6 +27,32 @@ pub(super) struct Route {
 impl Route {
     pub(super) fn direct(node: NodeId) -> Route {
         Route { node, via: None }
+    }
+
+    /// Sends a frame, inside a relay message if the route has a relay.
+    pub(super) fn send_frame(
+        self,
+        settings: &Settings,
+        tables: &Tables,
+        frame: Bytes,
+        label: Label,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let Some(via) = self.via else { return out.push(Outgoing { to: self.node, frame, label }) };
+        let mut names = BTreeSet::new();
+        let keys = match &label {
+            Label::Keys(keys) => {
+                let firsts = keys.samples(tables).into_iter().filter(|key| names.insert(&tables.of_key(key).name));
+                firsts.map(|key| Bytes::copy_from_slice(lc_policy::table_prefix(key))).collect()
+            }
+            _ => Vec::new(),
+        };
+        let message = Message::Relay { from: settings.node, to: self.node, keys, frame };
+        out.push(Outgoing { to: via, frame: wire::encode_forwarding(&message), label });
+    }
+
+    pub(super) fn send_message(self, settings: &Settings, tables: &Tables, message: &Message, out: &mut Vec<Outgoing>) {
+        self.send_frame(settings, tables, wire::encode_forwarding(message), Label::Metadata, out);
     }
 }
 
@@ -88,13 +117,9 @@ impl Routes {
 }
 
 impl Member {
-    /// Whether every node addresses, orders, confirms and relays forwarded writes.
-    pub(super) fn addresses_requests(&self) -> bool {
-        self.tables.level() >= Level::HANDOVER
-    }
-
     pub(super) fn has_live_link(&self, now: Time, node: NodeId) -> bool {
-        node == self.settings.node || self.replicator.is_up(node) && self.is_heard(now, node)
+        node == self.settings.node
+            || self.replicator.is_up(node) && self.failover.is_heard(&self.settings, &self.tables, now, node)
     }
 
     /// The current route to a node for a write with this label, and its round-trip time.
@@ -103,27 +128,25 @@ impl Member {
         if node == self.settings.node {
             return Some(direct);
         }
-        if !self.addresses_requests() {
-            return (self.replicator.is_up(node) && !self.seems_lost(now, node)).then_some(direct);
+        if !addresses_requests(&self.tables) {
+            return (self.replicator.is_up(node) && !self.failover.seems_lost(&self.settings, &self.tables, now, node))
+                .then_some(direct);
         }
         let destination = self.exchange.forwarding.routes.0.get(&node).filter(|known| known.process != 0)?;
         if self.has_live_link(now, node) {
             return Some(direct);
         }
         let is_usable = |(via, relay): &(&NodeId, &Relay)| {
-            now < relay.answered + RELAY_TIMEOUT && self.has_live_link(now, **via) && self.may_relay(**via, label)
+            now < relay.answered + RELAY_TIMEOUT
+                && self.has_live_link(now, **via)
+                && may_relay(&self.settings, &self.tables, &self.outlines, **via, label)
         };
         let (via, relay) = destination.relays.iter().filter(is_usable).min_by_key(|(_, relay)| relay.rtt)?;
         Some((Route { node, via: Some(*via) }, relay.rtt))
     }
 
-    fn may_relay(&self, via: NodeId, label: &Label) -> bool {
-        let empty = Outgoing { to: via, frame: Bytes::new(), label: label.clone() };
-        empty.check_placement(&self.outlines, &self.tables, self.region_of(via)).is_ok()
-    }
-
     pub(super) fn send_probes(&mut self, now: Time, out: &mut Vec<Outgoing>) {
-        if !self.addresses_requests() {
+        if !addresses_requests(&self.tables) {
             return;
         }
         let is_due = |(_, known): &(&NodeId, &Destination)| now < known.wanted_until && now >= known.next_probe;
@@ -140,45 +163,12 @@ impl Member {
                         .collect()
                 }
             };
-            routes.into_iter().for_each(|route| self.send_message(route, &Message::Probe { sent: now }, out));
+            routes
+                .into_iter()
+                .for_each(|route| route.send_message(&self.settings, &self.tables, &Message::Probe { sent: now }, out));
             let destination = self.exchange.forwarding.routes.0.entry(node).or_default();
             destination.next_probe = now + PROBE_INTERVAL;
             destination.relays.retain(|_, relay| now < relay.answered + RELAY_TIMEOUT);
-        }
-    }
-
-    pub(super) fn send_message(&self, route: Route, message: &Message, out: &mut Vec<Outgoing>) {
-        self.send_along(route, wire::encode_forwarding(message), Label::Metadata, out);
-    }
-
-    /// Sends a frame, inside a relay message if the route has a relay.
-    pub(super) fn send_along(&self, route: Route, frame: Bytes, label: Label, out: &mut Vec<Outgoing>) {
-        let Some(via) = route.via else { return out.push(Outgoing { to: route.node, frame, label }) };
-        let mut tables = BTreeSet::new();
-        let keys = match &label {
-            Label::Keys(keys) => {
-                let firsts =
-                    keys.samples(&self.tables).into_iter().filter(|key| tables.insert(&self.tables.of_key(key).name));
-                firsts.map(|key| Bytes::copy_from_slice(lc_policy::table_prefix(key))).collect()
-            }
-            _ => Vec::new(),
-        };
-        let message = Message::Relay { from: self.settings.node, to: route.node, keys, frame };
-        out.push(Outgoing { to: via, frame: wire::encode_forwarding(&message), label });
-    }
-
-    /// Relays a message from `peer` to its destination.
-    pub(super) fn relay(
-        &self,
-        peer: NodeId,
-        (from, to): (NodeId, NodeId),
-        keys: Vec<Bytes>,
-        frame: Bytes,
-        out: &mut Vec<Outgoing>,
-    ) {
-        if from == peer && self.replicator.is_up(to) {
-            let label = Label::Keys(keys.clone().into());
-            out.push(Outgoing { to, frame: wire::encode_forwarding(&Message::Relay { from, to, keys, frame }), label });
         }
     }
 }
@@ -188,3 +178,28 @@ const PROBE_INTERVAL: Time = Time::from_millis(200);
 const RELAY_TIMEOUT: Time = Time::from_millis(700);
 /// Probing continues for this long after the last write, so that the next write finds a relay at once.
 const WANTED_FOR: Time = Time::from_secs(30);
+
+/// Whether every node addresses, orders, confirms and relays forwarded writes.
+pub(super) fn addresses_requests(tables: &Tables) -> bool {
+    tables.level() >= Level::HANDOVER
+}
+
+fn may_relay(settings: &Settings, tables: &Tables, outlines: &Outlines, via: NodeId, label: &Label) -> bool {
+    let empty = Outgoing { to: via, frame: Bytes::new(), label: label.clone() };
+    empty.check_placement(outlines, tables, settings.region_of(tables, via)).is_ok()
+}
+
+/// Relays a message from `peer` to its destination.
+pub(super) fn relay(
+    replicator: &Replicator<Received>,
+    peer: NodeId,
+    (from, to): (NodeId, NodeId),
+    keys: Vec<Bytes>,
+    frame: Bytes,
+    out: &mut Vec<Outgoing>,
+) {
+    if from == peer && replicator.is_up(to) {
+        let label = Label::Keys(keys.clone().into());
+        out.push(Outgoing { to, frame: wire::encode_forwarding(&Message::Relay { from, to, keys, frame }), label });
+    }
+}

@@ -4,18 +4,19 @@ use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
 use lc_db::{Error, Forwardable, ForwardedWrite, Reply, fail_over_separately, needs_coordinator, primary_of};
-use lc_policy::Primary;
+use lc_policy::{Primary, Tables};
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
 use super::large_replies::{delivery_timeout, transfer_time};
 use super::pacing::pass_interval;
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
-use super::primary_lookup::Executor;
+use super::primary_lookup::{Executor, is_paused_for};
+use super::routes::addresses_requests;
 use crate::member::failover::heartbeats::Delays;
-use crate::member::{Delivered, Member, Settled, Ticket};
+use crate::member::{Delivered, Health, Member, Settled, Ticket};
 use crate::wire::{self, Ask, ForwardOutcome, Forwarding as Message, Intent, WriteRequest};
-use crate::{Label, Outgoing};
+use crate::{Label, Outgoing, Settings};
 
 /// The writes of this node's clients that wait for a primary.
 #[derive(Default)]
@@ -158,16 +159,22 @@ impl Sender {
 }
 
 /// Refuses a write of this size and number of keys if no wait would get it to its primary.
-fn check_forwardable(member: &Member, write: &ForwardedWrite, bytes: usize, named: usize) -> Result<(), Error> {
-    let tables = &member.tables;
-    member.health.may_forward().map_err(Error::Unavailable)?;
+fn check_forwardable(
+    settings: &Settings,
+    tables: &Tables,
+    health: &Health,
+    write: &ForwardedWrite,
+    bytes: usize,
+    named: usize,
+) -> Result<(), Error> {
+    health.may_forward().map_err(Error::Unavailable)?;
     if bytes > PAYLOAD_BYTES_MAX {
         return Err(match primary_of(tables, &write.sample_keys(tables)) {
-            Ok(Primary::Node(node, _)) if node == member.settings.node => Error::NoHome(TOO_LARGE_TO_WAIT.to_owned()),
+            Ok(Primary::Node(node, _)) if node == settings.node => Error::NoHome(TOO_LARGE_TO_WAIT.to_owned()),
             _ => Error::TooLarge { what: "forwarded write", bytes, max: PAYLOAD_BYTES_MAX },
         });
     }
-    if member.is_offline() {
+    if settings.is_offline(tables) {
         let why = "this table has a primary, and a remote region without a link cannot reach it; the command was not \
             executed";
         return Err(Error::NoHome(why.to_owned()));
@@ -205,7 +212,7 @@ impl Member {
     ) -> Ticket {
         let (ticket, bytes) = (self.exchange.requests.ticket(), request_bytes(&write));
         let named = write.keys().len();
-        if let Err(error) = check_forwardable(self, &write, bytes, named) {
+        if let Err(error) = check_forwardable(&self.settings, &self.tables, &self.health, &write, bytes, named) {
             self.exchange.requests.settle(ticket, Settled::Failed(error));
             return ticket;
         }
@@ -215,7 +222,7 @@ impl Member {
             key_count: named,
             anchored_at: None,
             since: now,
-            timeout: Time::from_millis(wait_ms) + self.remote_round_trip() * 2,
+            timeout: Time::from_millis(wait_ms) + self.settings.remote_round_trip(&self.tables) * 2,
             transfer: if bytes > CACHED_BYTES_MAX { delivery_timeout(bytes as u64) } else { Time::ZERO },
             delayed: Time::ZERO,
             sent: None,
@@ -281,14 +288,20 @@ impl Member {
             let message = Message::Received { asker: self.exchange.requests.begin(), id: ticket.0 };
             self.route_to(now, primary, &label)
                 .into_iter()
-                .for_each(|(route, _)| self.send_message(route, &message, out));
+                .for_each(|(route, _)| route.send_message(&self.settings, &self.tables, &message, out));
         }
         tickets.into_iter().for_each(|ticket| self.advance_write(now, ticket, out));
     }
 
     fn advance_write(&mut self, now: Time, ticket: Ticket, out: &mut Vec<Outgoing>) {
         self.update_anchor(ticket);
-        if self.exchange.forwarding.sender.writes.get(&ticket).is_some_and(|write| self.is_paused_for(&write.write))
+        if self
+            .exchange
+            .forwarding
+            .sender
+            .writes
+            .get(&ticket)
+            .is_some_and(|write| is_paused_for(&self.tables, &write.write))
             && let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket)
         {
             // A planned pause does not count towards the timeout.
@@ -330,15 +343,15 @@ impl Member {
         }
         let own = if write.write.spans_shards() { anchor.as_slice() } else { &keys };
         if !write.is_in_doubt()
-            && let Err(error) = self.check_receiver(self.settings.node, own)
+            && let Err(error) = self.settings.check_receiver(&self.tables, self.settings.node, own)
         {
             return Step::Settle(Settled::Failed(error));
         }
         let place = match self.executor_of(&write.write.routing_keys(&self.tables)) {
-            Ok(_) if !write.is_in_doubt() && self.blocks_on_separate_tables(&write.write, &keys) => {
+            Ok(_) if !write.is_in_doubt() && blocks_on_separate_tables(&self.tables, &write.write, &keys) => {
                 return Step::Settle(Settled::Failed(Error::CrossHome(NO_BLOCKING.to_owned())));
             }
-            Ok(_) if !write.is_in_doubt() && self.is_paused_for(&write.write) => Executor::Nobody,
+            Ok(_) if !write.is_in_doubt() && is_paused_for(&self.tables, &write.write) => Executor::Nobody,
             Ok(Executor::Here) if write.after.is_none() && self.needs_lock_queue(&write.write, write.is_in_doubt()) => {
                 Executor::There(self.settings.node, String::new())
             }
@@ -360,7 +373,7 @@ impl Member {
         let is_replaced = |sent: &Sent| self.is_replaced(now, sent);
         match (place, write.sent) {
             // With failover=manual this node executes writes without a lease, but it may not have the latest one.
-            (Executor::Here, None) if write.write.is_read() && !self.holds_lease() => Step::Wait,
+            (Executor::Here, None) if write.write.is_read() && !self.failover.holds_lease() => Step::Wait,
             (Executor::Here, None) if write.is_after_failover => self.execute_after_failover(now, ticket, write),
             (Executor::Here, Some(sent)) if is_replaced(&sent) => self.execute_after_failover(now, ticket, write),
             (Executor::Here, None) => Step::Settle(Settled::Here(write.delivered(now))),
@@ -381,23 +394,19 @@ impl Member {
         }
     }
 
-    fn blocks_on_separate_tables(&self, write: &ForwardedWrite, keys: &[&[u8]]) -> bool {
-        write.anchor.is_none() && fail_over_separately(&self.tables, keys) && !write.is_read() && write.is_blocking()
-    }
-
     /// Whether a node that is no longer the primary cannot be expected to answer: it is silent, has restarted, or was fenced.
     fn is_replaced(&self, now: Time, sent: &Sent) -> bool {
         sent.to != self.settings.node
-            && (!self.is_heard(now, sent.to)
+            && (!self.failover.is_heard(&self.settings, &self.tables, now, sent.to)
                 || self.tables.homes().round_of(sent.to) != sent.round
-                || self.addresses_requests() && self.exchange.forwarding.routes.process(sent.to) != sent.process)
+                || addresses_requests(&self.tables) && self.exchange.forwarding.routes.process(sent.to) != sent.process)
     }
 
     /// The error for a write whose primary needs a lease, if this node knows that no majority can grant one.
     fn lack_of_majority(&self, now: Time, write: &Write, place: &Executor) -> Option<Error> {
         let primary = match place {
             Executor::There(node, _) if *node != self.settings.node => Some(*node),
-            Executor::Nobody if !self.holds_lease() => None,
+            Executor::Nobody if !self.failover.holds_lease() => None,
             _ => return None,
         };
         if write.is_in_doubt() || !self.failover.leases.lock().has_lost_majority(now, primary) {
@@ -435,11 +444,21 @@ impl Member {
 
     /// This node has become the primary after it had forwarded the write to the previous one.
     fn execute_after_failover(&self, now: Time, ticket: Ticket, write: &Write) -> Step {
-        let mark = self.mark_of(&write.write.keys(), self.exchange.requests.begin(), ticket.0);
-        if self.awaits_record(&mark) {
+        let mark = self.exchange.answered.mark_of(
+            &self.tables,
+            &self.records,
+            &write.write.keys(),
+            self.exchange.requests.begin(),
+            ticket.0,
+        );
+        if self.records.awaits_record(&self.settings, &mark) {
             return Step::Wait;
         }
-        let again = if write.write.is_read() { None } else { self.again(write.first_sent, write.is_noted, mark) };
+        let again = if write.write.is_read() {
+            None
+        } else {
+            self.exchange.answered.again(&self.tables, &self.records, write.first_sent, write.is_noted, mark)
+        };
         if again.is_none() && !write.write.is_repeatable() {
             return Step::Settle(Settled::Failed(primary_failed()));
         }
@@ -472,7 +491,7 @@ impl Member {
             is_lost: is_after_failover,
             is_noted,
             attempt: write.attempts + 1,
-            target: self.addresses_requests().then_some(target),
+            target: addresses_requests(&self.tables).then_some(target),
             after: write.after.map(|after| after.0),
             intent: if write.is_cancelled { Intent::Cancel } else { intent },
         };
@@ -485,7 +504,7 @@ impl Member {
             write.attempts += 1;
             write.wan_bytes += frame.len() as u64;
         }
-        self.send_along(route, frame, label, out);
+        route.send_frame(&self.settings, &self.tables, frame, label, out);
     }
 
     /// The primary has an element for a blocked command, and pops it if the client is still there.
@@ -506,7 +525,7 @@ impl Member {
         (outcome, bytes): (ForwardOutcome, usize),
     ) {
         self.exchange.forwarding.routes.set_process(from, process);
-        let confirms_receipt = bytes > CACHED_BYTES_MAX && self.addresses_requests();
+        let confirms_receipt = bytes > CACHED_BYTES_MAX && addresses_requests(&self.tables);
         let sender = &mut self.exchange.forwarding.sender;
         let Some(write) = sender.writes.get_mut(&ticket) else { return };
         if write.sent.is_none_or(|sent| sent.to != from) {
@@ -580,3 +599,7 @@ const PAUSE_AFTER_REFUSAL: Time = Time::from_millis(20);
 /// A node that refuses with a newer catalogue may have moved the table, and another attempt there would waste a round trip.
 const CATALOGUE_ARRIVES_WITHIN: Time = Time::from_millis(100);
 const PASS_INTERVAL: Time = Time::from_millis(10);
+
+fn blocks_on_separate_tables(tables: &Tables, write: &ForwardedWrite, keys: &[&[u8]]) -> bool {
+    write.anchor.is_none() && fail_over_separately(tables, keys) && !write.is_read() && write.is_blocking()
+}

@@ -23,8 +23,7 @@ mod serving;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::NodeId;
-use lc_policy::Table;
+use lc_policy::{Table, Tables};
 use lc_repl::Time;
 use serde::Serialize;
 
@@ -92,6 +91,19 @@ impl Transactions {
     fn wall_ms(&self, now: Time) -> u64 {
         self.clock.1 + now.saturating_sub(self.clock.0).as_millis() as u64
     }
+
+    fn count_lock_wait(&mut self, tables: &Tables, keys: &[&[u8]], waited: Time) {
+        let Transactions { counters, waits_by_table, .. } = self;
+        let waited_ms = waited.as_millis() as u64;
+        counters.lock_waits += 1;
+        counters.lock_wait_ms += waited_ms;
+        waits_by_table.retain(|name, _| tables.named(name).is_some());
+        for name in keys.iter().map(|key| &tables.of_key(key).name).collect::<BTreeSet<_>>() {
+            let of_table = waits_by_table.entry(name.clone()).or_default();
+            of_table.waits += 1;
+            of_table.wait_ms += waited_ms;
+        }
+    }
 }
 
 impl Member {
@@ -112,19 +124,6 @@ impl Member {
         let Transactions { participant, waits_by_table, .. } = &self.exchange.forwarding.transactions;
         let waits = waits_by_table.get(&table.name).copied().unwrap_or_default();
         TableLocks { locked_keys: participant.key_count_of(table) as u64, ..waits }
-    }
-
-    fn count_lock_wait(&mut self, keys: &[&[u8]], waited: Time) {
-        let Transactions { counters, waits_by_table, .. } = &mut self.exchange.forwarding.transactions;
-        let waited_ms = waited.as_millis() as u64;
-        counters.lock_waits += 1;
-        counters.lock_wait_ms += waited_ms;
-        waits_by_table.retain(|name, _| self.tables.named(name).is_some());
-        for name in keys.iter().map(|key| &self.tables.of_key(key).name).collect::<BTreeSet<_>>() {
-            let of_table = waits_by_table.entry(name.clone()).or_default();
-            of_table.waits += 1;
-            of_table.wait_ms += waited_ms;
-        }
     }
 
     /// The periodic work: timeouts, orphaned locks, and waits that no event ends.
@@ -155,7 +154,10 @@ impl Member {
             decisions::advance(self, now);
             calls::flush(self, now, out);
             let own: Vec<Outgoing> = out.extract_if(.., |frame| frame.to == me).collect();
-            if own.is_empty() && !self.has_uncollected_grants() && !calls::has_news(self) {
+            if own.is_empty()
+                && !self.exchange.forwarding.transactions.coordinator.has_uncollected_grants(&self.exchange.requests)
+                && !calls::has_news(self)
+            {
                 return;
             }
             for Outgoing { frame, .. } in own {
@@ -163,10 +165,6 @@ impl Member {
                 let _ = self.on_relayed(moment, Route::direct(me), frame, out);
             }
         }
-    }
-
-    fn rtt_to(&self, node: NodeId) -> Time {
-        self.replicator.rtt(node).unwrap_or_default()
     }
 
     fn counts(&mut self) -> &mut TransactionCounters {

@@ -11,6 +11,7 @@ use lc_db::{Reply, Work};
 use lc_journal::Position;
 use lc_repl::Time;
 
+use super::requests::may_omit_rows;
 use crate::member::slices::reads::{Deferral, Read, ReadStep, Reader};
 use crate::member::{Member, Outgoing};
 use crate::wire::{self, Answer, Ask};
@@ -86,6 +87,17 @@ impl Answers {
         self.bytes = 0;
         self.deferred.extend(self.waiting.drain(..).filter_map(|waiting| waiting.question));
         self.deferred.extend(self.uncommitted.drain(..).filter_map(|(_, waiting)| waiting.question));
+    }
+
+    /// Sends an answer once it is durable, and the writes that it shows are committed.
+    fn send_later(&mut self, dependency: Dependency, waiting: Waiting) {
+        if dependency.is_empty() {
+            self.wait(waiting);
+        } else if self.uncommitted.len() < DEFERRED_MAX && self.bytes + waiting.answer.frame.len() <= WAITING_BYTES_MAX
+        {
+            self.bytes += waiting.answer.frame.len();
+            self.uncommitted.push((dependency, waiting));
+        }
     }
 }
 
@@ -180,20 +192,9 @@ impl Member {
         if wait.is_none() && dependency.is_empty() {
             return out.push(answer);
         }
-        self.send_later(dependency, Waiting { position: wait.unwrap_or_default(), answer, question: Some(question()) });
-    }
-
-    /// Sends an answer once it is durable, and the writes that it shows are committed.
-    fn send_later(&mut self, dependency: Dependency, waiting: Waiting) {
-        let answers = &mut self.exchange.answers;
-        if dependency.is_empty() {
-            answers.wait(waiting);
-        } else if answers.uncommitted.len() < DEFERRED_MAX
-            && answers.bytes + waiting.answer.frame.len() <= WAITING_BYTES_MAX
-        {
-            answers.bytes += waiting.answer.frame.len();
-            answers.uncommitted.push((dependency, waiting));
-        }
+        self.exchange
+            .answers
+            .send_later(dependency, Waiting { position: wait.unwrap_or_default(), answer, question: Some(question()) });
     }
 
     fn answered_from_memory(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {
@@ -216,7 +217,7 @@ impl Member {
 
     fn answered(&self, now: Time, wall_ms: u64, to: NodeId, ask: &Ask) -> Answered {
         Continue(match ask {
-            Ask::Rows { keys } => match self.may_have(to, keys) {
+            Ask::Rows { keys } => match self.settings.may_have(&self.tables, to, keys) {
                 Ok(()) => self.answer_rows(keys),
                 Err(error) => (Answer::Refused { why: error.to_string() }, None),
             },
@@ -225,7 +226,7 @@ impl Member {
             Ask::Read { fresh_ms: Some(_), placement, .. } if *placement > self.tables.placement_version() => {
                 (Answer::Refused { why: "it has not received the current placements yet".to_owned() }, None)
             }
-            Ask::Read { work, covers, fresh_ms, .. } => match self.may_answer(to, work) {
+            Ask::Read { work, covers, fresh_ms, .. } => match self.settings.may_answer(&self.tables, to, work) {
                 Ok(()) => {
                     let staleness = self.staleness_of_keys(now, &self.keys_to_check(&work.commands().key_list()));
                     self.answer_read(staleness, wall_ms, work, covers, *fresh_ms)?
@@ -246,17 +247,17 @@ impl Member {
     }
 
     fn answer_rows(&self, keys: &[Bytes]) -> (Answer, Option<Position>) {
-        if self.are_locked(keys) && self.may_omit_rows() {
+        if self.records.are_locked(keys) && may_omit_rows(&self.tables) {
             return (Answer::Rows { applied: self.shown(), rows: Vec::new() }, self.write_path.unsynced.wait_for(&[]));
         }
         let Some(applied) = self.covered_of(keys) else {
-            let why = match self.are_locked(keys) {
+            let why = match self.records.are_locked(keys) {
                 true => "it is still applying a long write to these keys",
                 false => "it is still copying these records from another region",
             };
             return (Answer::Refused { why: why.to_owned() }, None);
         };
-        match self.quorum_rows(keys) {
+        match self.records.quorum_rows(&self.settings, &self.tables, keys) {
             Ok(rows) => {
                 let answer = Answer::Rows { applied, rows: rows.unwrap_or_default() };
                 // The answer claims everything that is applied, so all of it must be durable; usually it is.
@@ -270,12 +271,12 @@ impl Member {
     /// both may arrive at any moment.
     fn can_judge(&self, ask: &Ask) -> bool {
         match ask {
-            Ask::Rows { keys } => !self.are_locked(keys) || self.may_omit_rows(),
+            Ask::Rows { keys } => !self.records.are_locked(keys) || may_omit_rows(&self.tables),
             Ask::Write(_) | Ask::Unreplicated { .. } => true,
             Ask::Read { work, covers, fresh_ms, placement } => {
                 let knows_holders = fresh_ms.is_none() || *placement <= self.tables.placement_version();
                 let keys = work.commands().key_list();
-                knows_holders && self.has_had(&keys, covers) && !self.are_locked(&keys)
+                knows_holders && self.has_had(&keys, covers) && !self.records.are_locked(&keys)
             }
         }
     }

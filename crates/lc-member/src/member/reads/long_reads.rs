@@ -7,9 +7,11 @@ use lc_crdt::{RowError, Rows};
 use lc_db::{Beyond, Reply, View};
 use lc_policy::Tables;
 
+use crate::Settings;
 use crate::member::Member;
 use crate::member::slices::key_set::Keys;
 use crate::member::storage::missing::MissingRows;
+use crate::member::storage::records::Records;
 use crate::member::storage::records::locked_keys::LockedKeys;
 use crate::member::storage::remote_rows::row_error;
 
@@ -29,14 +31,21 @@ impl LongRead {
     }
 }
 
-impl Member {
+impl Records {
     /// Whether reading all elements of these keys would hold the member for too long.
-    pub fn has_many_elements<K: AsRef<[u8]>>(&self, keys: &[K]) -> bool {
-        let view = View::new(&self.records, 0, 0);
+    pub(crate) fn has_many_elements<K: AsRef<[u8]>>(&self, settings: &Settings, keys: &[K]) -> bool {
+        let view = View::new(self, 0, 0);
         let heads = keys.iter().filter_map(|key| view.stored_head(key.as_ref()).ok().flatten());
         let elements = heads.map(|head| head.lengths.iter().sum::<u64>());
         let is_above = |max: u64| keys.len() as u64 > max || elements.sum::<u64>() > max;
-        self.settings.slices.is_some_and(|slices| is_above(slices.entry_rows_max))
+        settings.slices.is_some_and(|slices| is_above(slices.entry_rows_max))
+    }
+}
+
+impl Member {
+    /// Whether a key has too many elements for one step.
+    pub(crate) fn is_large(&self, key: &[u8]) -> bool {
+        self.records.has_many_elements(&self.settings, &[key])
     }
 
     /// Takes a snapshot for a read of these keys. `None`: too many snapshots wait for a flush.

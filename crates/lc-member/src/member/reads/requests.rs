@@ -7,10 +7,13 @@ use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
 use lc_crdt::{JoinedKeys, KeyRows, ReadError};
 use lc_db::{Again, Beyond, ReadRequirement, Reply, is_among};
-use lc_policy::Ack;
-use lc_repl::{Input, Time};
+use lc_policy::{Ack, Tables};
+use lc_repl::{Input, Replicator, Time};
 
+use crate::Settings;
 use crate::member::failover::heartbeats::Delays;
+use crate::member::slices::batches::Received;
+use crate::member::storage::records::Records;
 use crate::member::{Member, Outgoing, UnreplicatedTable};
 use crate::wire::{self, Answer, Ask};
 
@@ -142,6 +145,203 @@ impl Requests {
     pub(crate) fn settle(&mut self, ticket: Ticket, settled: Settled) {
         self.settled.push((ticket, settled));
     }
+
+    fn send_ask(
+        &mut self,
+        tables: &Tables,
+        replicator: &Replicator<Received>,
+        now: Time,
+        ticket: Ticket,
+        to: NodeId,
+        out: &mut Vec<Outgoing>,
+    ) {
+        let Some(pending) = self.pending.get_mut(&ticket) else { return };
+        pending.asked.push((to, now));
+        let ask = match &pending.requirement.work {
+            Some(work) if pending.requirement.quorum.is_none() => {
+                // `covers` lists only what is missing here. The other region must also have what this one has applied.
+                let mut covers = pending.requirement.covers.clone();
+                covers.merge(replicator.applied());
+                let (work, fresh_ms) = (work.clone(), pending.requirement.fresh_ms);
+                Ask::Read { work, covers, fresh_ms, placement: tables.placement_version() }
+            }
+            _ => Ask::Rows { keys: pending.requirement.keys.clone() },
+        };
+        let frame = wire::encode_ask(ticket.0, &ask);
+        pending.delivered.wan_bytes += frame.len() as u64;
+        out.push(Outgoing { to, frame, label: ask.label() });
+    }
+}
+
+impl Pending {
+    /// Whether a node has answered, or may still answer. A node that is silent for well over its round trip counts as
+    /// failed, even while its link is up.
+    fn may_answer_in_time(&self, replicator: &Replicator<Received>, now: Time, node: NodeId) -> bool {
+        let Some((_, at)) = self.asked.iter().find(|(asked, _)| *asked == node) else { return true };
+        let refused = self.refused.iter().any(|(other, _)| *other == node);
+        let timeout = replicator.rtt(node).unwrap_or_default() * 3 / 2 + TIMEOUT_MIN;
+        self.sides.contains_key(&node) || !refused && now.saturating_sub(*at) < timeout
+    }
+
+    /// The next node to query for its rows, while fewer than `wanted` regions are expected to answer. A region
+    /// acknowledges a write once one of its nodes has it, so a region has answered only when all its nodes have. This
+    /// region comes first if its own rows count, then the nearest ones. A region is skipped if one of its nodes is
+    /// unreachable, refuses, or is silent.
+    fn next_for_quorum(
+        &self,
+        settings: &Settings,
+        tables: &Tables,
+        replicator: &Replicator<Received>,
+        now: Time,
+        wanted: usize,
+        own_counts: bool,
+    ) -> Option<NodeId> {
+        let nearest = replicator.nearest();
+        let mut regions: Vec<&str> = if own_counts { vec![&settings.region] } else { Vec::new() };
+        for &node in &nearest {
+            let region = settings.region_of(tables, node);
+            if region != settings.region && is_among(&self.requirement.among, region) && !regions.contains(&region) {
+                regions.push(region);
+            }
+        }
+        let answers = |node: NodeId| {
+            nearest.contains(&node)
+                && settings.may_be_asked(tables, node, &self.requirement)
+                && self.may_answer_in_time(replicator, now, node)
+        };
+        let mut hopeful = 0;
+        for region in regions {
+            if hopeful >= wanted {
+                return None;
+            }
+            let nodes = || settings.peers.iter().filter(|peer| peer.region == region).map(|peer| peer.node);
+            if nodes().all(answers) {
+                hopeful += 1;
+                let next = nodes().find(|&node| !self.asked.iter().any(|(asked, _)| *asked == node));
+                if next.is_some() {
+                    return next;
+                }
+            }
+        }
+        None
+    }
+
+    /// The nearest node that can run the command and was not asked yet, unless one is expected to answer.
+    fn next_to_ask(
+        &self,
+        settings: &Settings,
+        tables: &Tables,
+        replicator: &Replicator<Received>,
+        now: Time,
+    ) -> Option<NodeId> {
+        if self.asked.iter().any(|(node, _)| self.may_answer_in_time(replicator, now, *node)) {
+            return None;
+        }
+        let candidates = match self.requirement.covers.is_empty() {
+            true => replicator.nearest(),
+            false => replicator.nodes_with(&self.requirement.covers),
+        };
+        candidates.into_iter().find(|&node| {
+            // A region that must not have the keys cannot answer.
+            is_among(&self.requirement.among, settings.region_of(tables, node))
+                && settings.may_be_asked(tables, node, &self.requirement)
+                && !self.asked.iter().any(|(asked, _)| *asked == node)
+        })
+    }
+
+    /// Merging large collections would block the member. Its own rows are as good, once it has applied everything that
+    /// the sides have.
+    fn wait_for_sides(&self, settings: &Settings, now: Time, own: Option<&VersionVector>, copies: usize) -> Step {
+        if own.is_some_and(|own| self.sides.values().all(|side| own.covers_all(&side.applied))) {
+            return Step::Settle(Settled::Here(Delivered { copies, ..self.delivered.clone() }));
+        }
+        if now < self.wait_until {
+            return Step::Wait;
+        }
+        let (here, waited_ms) = (&settings.region, now.saturating_sub(self.since).as_millis());
+        Step::Settle(Settled::Failed(lc_db::Error::Behind(format!(
+            "the keys are too large to merge, and {here} has not caught up with the quorum after {waited_ms} ms"
+        ))))
+    }
+
+    /// The number of regions whose nodes have all sent their records. `own_counts` is true if this node's own rows are complete.
+    fn regions_answered(&self, settings: &Settings, tables: &Tables, own_counts: bool) -> usize {
+        let here = own_counts.then_some(settings.region.as_str());
+        let others = self.sides.keys().map(|&node| settings.region_of(tables, node));
+        let regions: BTreeSet<&str> = others.filter(|region| *region != settings.region).chain(here).collect();
+        let is_whole = |region: &&str| {
+            let mut nodes = settings.peers.iter().filter(|peer| peer.region == **region);
+            nodes.all(|peer| self.sides.contains_key(&peer.node))
+        };
+        regions.iter().filter(|region| is_whole(region)).count()
+    }
+
+    fn nobody_left(&self) -> bool {
+        !self.asked.is_empty() && self.refused.len() == self.asked.len()
+    }
+
+    /// Whether the sides together have everything that the session saw. `covers` lists only what is missing here, so without this region's own rows the
+    /// other regions must also have what this one has applied.
+    fn sides_cover(&self, replicator: &Replicator<Received>, own: Option<&VersionVector>) -> bool {
+        let mut together = own.cloned().unwrap_or_default();
+        self.sides.values().for_each(|side| together.merge(&side.applied));
+        together.covers_all(&self.requirement.covers) && (own.is_some() || together.covers_all(replicator.applied()))
+    }
+
+    /// Joins the rows of all regions that answered, and this node's rows if they all have the vector `own`. Each region
+    /// sent a snapshot of all keys, so no effect shows without its cause.
+    /// `None`: the keys are too large.
+    fn join_sides(
+        &self,
+        settings: &Settings,
+        tables: &Tables,
+        records: &Records,
+        own: Option<&VersionVector>,
+    ) -> Result<Option<JoinedKeys>, lc_db::Error> {
+        let keys = &self.requirement.keys;
+        if self.sides.values().any(|side| side.rows.is_empty()) {
+            return Ok(None);
+        }
+        let own_rows = if own.is_some() { records.quorum_rows(settings, tables, keys)? } else { Some(Vec::new()) };
+        let (Some(own_rows), mut joined) = (own_rows, JoinedKeys::default()) else { return Ok(None) };
+        for (at, key) in keys.iter().enumerate() {
+            let here = own.zip(own_rows.get(at));
+            let theirs = self.sides.values().map(|side| (&side.applied, &side.rows[at]));
+            joined.add(key, &here.into_iter().chain(theirs).collect::<Vec<_>>())?;
+        }
+        Ok(Some(joined))
+    }
+}
+
+impl Records {
+    /// This node's rows of the keys of a quorum read. `None`: they are too large to send and to merge.
+    pub(in crate::member) fn quorum_rows(
+        &self,
+        settings: &Settings,
+        tables: &Tables,
+        keys: &[Bytes],
+    ) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
+        // Merged rows have no locks, so a read would not wait for another shard's transaction.
+        let locked = lc_db::View::new(self, 0, 0).under(tables).first_locked_across(keys, 0);
+        if may_omit_rows(tables) && (self.has_many_elements(settings, keys) || locked != Ok(None)) {
+            return Ok(None);
+        }
+        let (mut rows, mut bytes_left) = (Vec::new(), ROWS_BYTES_MAX);
+        for key in keys {
+            let of_key = match KeyRows::read(self, key, bytes_left) {
+                Ok(of_key) => of_key,
+                Err(ReadError::TooLarge { .. }) => return Ok(None),
+                Err(ReadError::Rows(error)) => return Err(lc_db::Error::caller(error.to_string())),
+            };
+            // The joined rows are merged under the lock.
+            let is_parsed = may_omit_rows(tables) && tables.merge_of(key).parses_values();
+            let cost = of_key.bytes() * if is_parsed { PARSED_BYTE_COST } else { 1 };
+            let Some(left) = bytes_left.checked_sub(cost) else { return Ok(None) };
+            bytes_left = left;
+            rows.push(of_key);
+        }
+        Ok(Some(rows))
+    }
 }
 
 impl Member {
@@ -216,7 +416,9 @@ impl Member {
             let Some(pending) = self.exchange.requests.pending.get(&ticket) else { return };
             match self.next_step(now, pending) {
                 Step::Wait => return,
-                Step::Ask(node) => self.send_ask(now, ticket, node, out),
+                Step::Ask(node) => {
+                    self.exchange.requests.send_ask(&self.tables, &self.replicator, now, ticket, node, out)
+                }
                 Step::Settle(mut settled) => {
                     let Some(pending) = self.exchange.requests.pending.remove(&ticket) else { return };
                     self.help_laggards(now, &pending, &settled, out);
@@ -246,10 +448,10 @@ impl Member {
         if now >= pending.give_up_at || !elsewhere {
             return Step::Settle(Settled::Failed(self.why_not(now, pending)));
         }
-        match self.next_to_ask(now, pending) {
+        match pending.next_to_ask(&self.settings, &self.tables, &self.replicator, now) {
             Some(node) => Step::Ask(node),
             // Every region that could answer has refused.
-            None if self.nobody_left(pending) => Step::Settle(Settled::Failed(self.why_not(now, pending))),
+            None if pending.nobody_left() => Step::Settle(Settled::Failed(self.why_not(now, pending))),
             None => Step::Wait,
         }
     }
@@ -258,11 +460,11 @@ impl Member {
         let regions = pending.requirement.quorum.expect("asked by next_step");
         // While the records of these keys are still arriving here, the other regions must supply all of them.
         let own = self.covered_of(&pending.requirement.keys);
-        let answered = self.regions_answered(pending, own.is_some());
+        let answered = pending.regions_answered(&self.settings, &self.tables, own.is_some());
         let enough = answered >= regions;
-        if enough && self.sides_cover(pending, own.as_ref()) {
-            return match self.join_sides(pending, own.as_ref()) {
-                Ok(None) => self.wait_for_sides(now, pending, own.as_ref(), answered),
+        if enough && pending.sides_cover(&self.replicator, own.as_ref()) {
+            return match pending.join_sides(&self.settings, &self.tables, &self.records, own.as_ref()) {
+                Ok(None) => pending.wait_for_sides(&self.settings, now, own.as_ref(), answered),
                 Ok(Some(joined)) if joined.doubtful().is_empty() => {
                     let delivered = Delivered { copies: answered, ..pending.delivered.clone() };
                     Step::Settle(Settled::Merged(Box::new(joined), delivered))
@@ -276,86 +478,9 @@ impl Member {
         }
         // If the regions that answered together lack a write that the session saw, query one more.
         let wanted = if enough { answered + 1 } else { regions };
-        self.next_for_quorum(now, pending, wanted, own.is_some()).map_or(Step::Wait, Step::Ask)
-    }
-
-    /// The next node to query for its rows, while fewer than `wanted` regions are expected to answer. A region
-    /// acknowledges a write once one of its nodes has it, so a region has answered only when all its nodes have. This
-    /// region comes first if its own rows count, then the nearest ones. A region is skipped if one of its nodes is
-    /// unreachable, refuses, or is silent.
-    fn next_for_quorum(&self, now: Time, pending: &Pending, wanted: usize, own_counts: bool) -> Option<NodeId> {
-        let nearest = self.replicator.nearest();
-        let mut regions: Vec<&str> = if own_counts { vec![&self.settings.region] } else { Vec::new() };
-        for &node in &nearest {
-            let region = self.region_of(node);
-            if region != self.settings.region
-                && is_among(&pending.requirement.among, region)
-                && !regions.contains(&region)
-            {
-                regions.push(region);
-            }
-        }
-        let answers = |node: NodeId| {
-            nearest.contains(&node)
-                && self.may_be_asked(node, &pending.requirement)
-                && self.may_answer_in_time(now, pending, node)
-        };
-        let mut hopeful = 0;
-        for region in regions {
-            if hopeful >= wanted {
-                return None;
-            }
-            let nodes = || self.settings.peers.iter().filter(|peer| peer.region == region).map(|peer| peer.node);
-            if nodes().all(answers) {
-                hopeful += 1;
-                let next = nodes().find(|&node| !pending.asked.iter().any(|(asked, _)| *asked == node));
-                if next.is_some() {
-                    return next;
-                }
-            }
-        }
-        None
-    }
-
-    /// Whether a node has answered, or may still answer. A node that is silent for well over its round trip counts as
-    /// failed, even while its link is up.
-    fn may_answer_in_time(&self, now: Time, pending: &Pending, node: NodeId) -> bool {
-        let Some((_, at)) = pending.asked.iter().find(|(asked, _)| *asked == node) else { return true };
-        let refused = pending.refused.iter().any(|(other, _)| *other == node);
-        let timeout = self.replicator.rtt(node).unwrap_or_default() * 3 / 2 + TIMEOUT_MIN;
-        pending.sides.contains_key(&node) || !refused && now.saturating_sub(*at) < timeout
-    }
-
-    /// The nearest node that can run the command and was not asked yet, unless one is expected to answer.
-    fn next_to_ask(&self, now: Time, pending: &Pending) -> Option<NodeId> {
-        if pending.asked.iter().any(|(node, _)| self.may_answer_in_time(now, pending, *node)) {
-            return None;
-        }
-        let candidates = match pending.requirement.covers.is_empty() {
-            true => self.replicator.nearest(),
-            false => self.replicator.nodes_with(&pending.requirement.covers),
-        };
-        candidates.into_iter().find(|&node| {
-            // A region that must not have the keys cannot answer.
-            is_among(&pending.requirement.among, self.region_of(node))
-                && self.may_be_asked(node, &pending.requirement)
-                && !pending.asked.iter().any(|(asked, _)| *asked == node)
-        })
-    }
-
-    /// Merging large collections would block the member. Its own rows are as good, once it has applied everything that
-    /// the sides have.
-    fn wait_for_sides(&self, now: Time, pending: &Pending, own: Option<&VersionVector>, copies: usize) -> Step {
-        if own.is_some_and(|own| pending.sides.values().all(|side| own.covers_all(&side.applied))) {
-            return Step::Settle(Settled::Here(Delivered { copies, ..pending.delivered.clone() }));
-        }
-        if now < pending.wait_until {
-            return Step::Wait;
-        }
-        let (here, waited_ms) = (&self.settings.region, now.saturating_sub(pending.since).as_millis());
-        Step::Settle(Settled::Failed(lc_db::Error::Behind(format!(
-            "the keys are too large to merge, and {here} has not caught up with the quorum after {waited_ms} ms"
-        ))))
+        pending
+            .next_for_quorum(&self.settings, &self.tables, &self.replicator, now, wanted, own.is_some())
+            .map_or(Step::Wait, Step::Ask)
     }
 
     /// A counter was reset on one side and incremented on the other, so the joined rows do not determine the sum. This
@@ -375,40 +500,6 @@ impl Member {
         Step::Settle(Settled::Merged(Box::new(joined), delivered))
     }
 
-    /// The number of regions whose nodes have all sent their records. `own_counts` is true if this node's own rows are complete.
-    fn regions_answered(&self, pending: &Pending, own_counts: bool) -> usize {
-        let here = own_counts.then_some(self.settings.region.as_str());
-        let others = pending.sides.keys().map(|&node| self.region_of(node));
-        let regions: BTreeSet<&str> = others.filter(|region| *region != self.settings.region).chain(here).collect();
-        let is_whole = |region: &&str| {
-            let mut nodes = self.settings.peers.iter().filter(|peer| peer.region == **region);
-            nodes.all(|peer| pending.sides.contains_key(&peer.node))
-        };
-        regions.iter().filter(|region| is_whole(region)).count()
-    }
-
-    fn nobody_left(&self, pending: &Pending) -> bool {
-        !pending.asked.is_empty() && pending.refused.len() == pending.asked.len()
-    }
-
-    fn send_ask(&mut self, now: Time, ticket: Ticket, to: NodeId, out: &mut Vec<Outgoing>) {
-        let Some(pending) = self.exchange.requests.pending.get_mut(&ticket) else { return };
-        pending.asked.push((to, now));
-        let ask = match &pending.requirement.work {
-            Some(work) if pending.requirement.quorum.is_none() => {
-                // `covers` lists only what is missing here. The other region must also have what this one has applied.
-                let mut covers = pending.requirement.covers.clone();
-                covers.merge(self.replicator.applied());
-                let (work, fresh_ms) = (work.clone(), pending.requirement.fresh_ms);
-                Ask::Read { work, covers, fresh_ms, placement: self.tables.placement_version() }
-            }
-            _ => Ask::Rows { keys: pending.requirement.keys.clone() },
-        };
-        let frame = wire::encode_ask(ticket.0, &ask);
-        pending.delivered.wan_bytes += frame.len() as u64;
-        out.push(Outgoing { to, frame, label: ask.label() });
-    }
-
     /// Handles a peer's answer. Late and duplicate answers are ignored.
     pub(crate) fn on_answer(
         &mut self,
@@ -421,7 +512,7 @@ impl Member {
     ) {
         let ticket = Ticket(id);
         let answer = match answer {
-            Answer::Unreplicated { tables } => return self.on_unreplicated(from, ticket, tables),
+            Answer::Unreplicated { tables } => return self.exchange.requests.on_unreplicated(from, ticket, tables),
             Answer::ForwardOutcome { by, outcome } => {
                 return self.on_outcome(now, (from, by), ticket, (outcome, bytes));
             }
@@ -471,62 +562,6 @@ impl Member {
         requirement.fresh_ms.is_none_or(|ms| staleness().is_some_and(|age| age <= Time::from_millis(ms)))
     }
 
-    /// Whether the sides together have everything that the session saw. `covers` lists only what is missing here, so without this region's own rows the
-    /// other regions must also have what this one has applied.
-    fn sides_cover(&self, pending: &Pending, own: Option<&VersionVector>) -> bool {
-        let mut together = own.cloned().unwrap_or_default();
-        pending.sides.values().for_each(|side| together.merge(&side.applied));
-        together.covers_all(&pending.requirement.covers)
-            && (own.is_some() || together.covers_all(self.replicator.applied()))
-    }
-
-    /// Joins the rows of all regions that answered, and this node's rows if they all have the vector `own`. Each region
-    /// sent a snapshot of all keys, so no effect shows without its cause.
-    /// `None`: the keys are too large.
-    fn join_sides(&self, pending: &Pending, own: Option<&VersionVector>) -> Result<Option<JoinedKeys>, lc_db::Error> {
-        let keys = &pending.requirement.keys;
-        if pending.sides.values().any(|side| side.rows.is_empty()) {
-            return Ok(None);
-        }
-        let own_rows = if own.is_some() { self.quorum_rows(keys)? } else { Some(Vec::new()) };
-        let (Some(own_rows), mut joined) = (own_rows, JoinedKeys::default()) else { return Ok(None) };
-        for (at, key) in keys.iter().enumerate() {
-            let here = own.zip(own_rows.get(at));
-            let theirs = pending.sides.values().map(|side| (&side.applied, &side.rows[at]));
-            joined.add(key, &here.into_iter().chain(theirs).collect::<Vec<_>>())?;
-        }
-        Ok(Some(joined))
-    }
-
-    /// Whether every node accepts a version vector without rows as the answer to a quorum read.
-    pub(super) fn may_omit_rows(&self) -> bool {
-        self.tables.level() >= Level::CONSENSUS
-    }
-
-    /// This node's rows of the keys of a quorum read. `None`: they are too large to send and to merge.
-    pub(in crate::member) fn quorum_rows(&self, keys: &[Bytes]) -> Result<Option<Vec<KeyRows>>, lc_db::Error> {
-        // Merged rows have no locks, so a read would not wait for another shard's transaction.
-        let locked = lc_db::View::new(&self.records, 0, 0).under(&self.tables).first_locked_across(keys, 0);
-        if self.may_omit_rows() && (self.has_many_elements(keys) || locked != Ok(None)) {
-            return Ok(None);
-        }
-        let (mut rows, mut bytes_left) = (Vec::new(), ROWS_BYTES_MAX);
-        for key in keys {
-            let of_key = match KeyRows::read(&self.records, key, bytes_left) {
-                Ok(of_key) => of_key,
-                Err(ReadError::TooLarge { .. }) => return Ok(None),
-                Err(ReadError::Rows(error)) => return Err(lc_db::Error::caller(error.to_string())),
-            };
-            // The joined rows are merged under the lock.
-            let is_parsed = self.may_omit_rows() && self.tables.merge_of(key).parses_values();
-            let cost = of_key.bytes() * if is_parsed { PARSED_BYTE_COST } else { 1 };
-            let Some(left) = bytes_left.checked_sub(cost) else { return Ok(None) };
-            bytes_left = left;
-            rows.push(of_key);
-        }
-        Ok(Some(rows))
-    }
-
     /// Read repair: sends entries at once to the regions whose answers lacked them.
     fn help_laggards(&mut self, now: Time, pending: &Pending, settled: &Settled, out: &mut Vec<Outgoing>) {
         let Settled::Merged(..) = settled else { return };
@@ -538,7 +573,12 @@ impl Member {
                 // worth sending twice.
                 let differs = |own: Vec<KeyRows>| own != side.rows;
                 !side.applied.covers_all(self.replicator.durable())
-                    && self.quorum_rows(&pending.requirement.keys).ok().flatten().is_some_and(differs)
+                    && self
+                        .records
+                        .quorum_rows(&self.settings, &self.tables, &pending.requirement.keys)
+                        .ok()
+                        .flatten()
+                        .is_some_and(differs)
             })
             .map(|(&node, side)| (node, side.applied.clone()))
             .collect();
@@ -560,7 +600,11 @@ impl Member {
             .collect();
         let refused = pending.refused.iter().map(|(node, why)| format!("; {}: {why}", self.region_of(*node)));
         lc_db::Error::NoQuorum {
-            have: self.regions_answered(pending, self.covered_of(&pending.requirement.keys).is_some()) as u16,
+            have: pending.regions_answered(
+                &self.settings,
+                &self.tables,
+                self.covered_of(&pending.requirement.keys).is_some(),
+            ) as u16,
             need: need as u16,
             waited_ms: now.saturating_sub(pending.since).as_millis() as u32,
             silent: format!(
@@ -621,3 +665,8 @@ const TIMEOUT_MIN: Time = Time::from_millis(20);
 const ROWS_BYTES_MAX: usize = 8 << 20;
 /// A byte of JSON counts as so many of these.
 const PARSED_BYTE_COST: usize = 64;
+
+/// Whether every node accepts a version vector without rows as the answer to a quorum read.
+pub(super) fn may_omit_rows(tables: &Tables) -> bool {
+    tables.level() >= Level::CONSENSUS
+}

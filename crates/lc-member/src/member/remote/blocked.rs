@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Dot, NodeId};
 use lc_crdt::{Entry, Op};
+use lc_policy::Tables;
 use lc_repl::Time;
 use parking_lot::Mutex;
 
@@ -44,12 +45,13 @@ impl Member {
         let Noted { dot, tables, since } = self.blocked_writes.0.lock().get(&node).cloned()?;
         let stores_all =
             |region: &&str| tables.iter().all(|name| self.tables.named_or_enclosing(name).receives(region));
-        let has_ended = match self.as_remote() {
+        let has_ended = match self.settings.as_remote(&self.tables) {
             Some(_) => self.replicator.peers().any(|(_, peer)| peer.have.covers(dot)),
             None => self.replicator.applied().covers(dot) || stores_all(&self.settings.region.as_str()),
         };
         let regions: BTreeSet<&str> = self.settings.regions().filter(stores_all).collect();
-        let (regions, age) = (regions.into_iter().map(str::to_owned).collect(), self.last_time().saturating_sub(since));
+        let (regions, age) =
+            (regions.into_iter().map(str::to_owned).collect(), self.failover.last_time().saturating_sub(since));
         (!has_ended).then_some(BlockedWrite { dot, tables, regions, age })
     }
 
@@ -57,7 +59,7 @@ impl Member {
     pub fn note_blocked_write(&self, dot: Dot, tables: Vec<String>) {
         let mut all = self.blocked_writes.0.lock();
         if all.get(&dot.replica.node()).is_none_or(|known| known.dot != dot) {
-            all.insert(dot.replica.node(), Noted { dot, tables, since: self.last_time() });
+            all.insert(dot.replica.node(), Noted { dot, tables, since: self.failover.last_time() });
         }
     }
 
@@ -72,15 +74,15 @@ impl Member {
             && !self.replicator.applied().covers(entry.dot)
             && is_partial();
         if is_blocked {
-            self.note_blocked_write(entry.dot, self.restricted_tables_of(entry));
+            self.note_blocked_write(entry.dot, restricted_tables_of(&self.tables, entry));
         }
         is_blocked
     }
+}
 
-    /// The names of the tables of an entry that a remote region does not store.
-    pub(in crate::member) fn restricted_tables_of(&self, entry: &Entry) -> Vec<String> {
-        let without_any = placement::entry_for(entry, &self.tables, "");
-        let names = placement::notes(&without_any).map(|(name, _)| String::from_utf8_lossy(name).into_owned());
-        names.collect::<BTreeSet<_>>().into_iter().collect()
-    }
+/// The names of the tables of an entry that a remote region does not store.
+pub(in crate::member) fn restricted_tables_of(tables: &Tables, entry: &Entry) -> Vec<String> {
+    let without_any = placement::entry_for(entry, tables, "");
+    let names = placement::notes(&without_any).map(|(name, _)| String::from_utf8_lossy(name).into_owned());
+    names.collect::<BTreeSet<_>>().into_iter().collect()
 }

@@ -21,19 +21,18 @@ impl Member {
     /// are durable.
     pub fn remote_entries_before_fence(&self) -> Option<Vec<Dot>> {
         let applied = self.write_path.applied_at_fence.iter().map(|(replica, seq)| Dot::new(replica, seq));
-        let last: Vec<Dot> = applied.filter(|dot| dot.seq > 0 && self.may_be_late(*dot)).collect();
+        let last: Vec<Dot> = applied.filter(|dot| dot.seq > 0 && may_be_late(&self.tables, *dot)).collect();
         last.iter().all(|dot| self.replicator.durable().covers(*dot)).then_some(last)
-    }
-
-    fn may_be_late(&self, dot: Dot) -> bool {
-        self.tables.remotes().contains_key(&dot.replica.node()) && self.tables.level() >= Level::LIFECYCLE
     }
 
     /// Moves the late ops of an entry that comes from its origin to the stranded writes. These precede the entry in the
     /// journal, so a crash cannot lose them. Returns false if the entry has to come again.
     pub(in crate::member) fn strand_late_ops(&mut self, wall_ms: u64, received: &mut Received) -> bool {
         let entry = &received.entry;
-        if !self.may_be_late(entry.dot) || !self.tables.has_primaries() || self.replicator.applied().covers(entry.dot) {
+        if !may_be_late(&self.tables, entry.dot)
+            || !self.tables.has_primaries()
+            || self.replicator.applied().covers(entry.dot)
+        {
             return true;
         }
         let tables = self.tables.clone();
@@ -129,4 +128,8 @@ fn late_table<'a>(tables: &'a Tables, dot: Dot, op: &Op) -> Option<&'a str> {
         return tables.iter().any(|table| tables.is_late(table, dot)).then_some(DEFAULT_TABLE);
     }
     tables.home_table_of(op.key()?).filter(|table| tables.is_late(table, dot)).map(|table| table.name.as_str())
+}
+
+fn may_be_late(tables: &Tables, dot: Dot) -> bool {
+    tables.remotes().contains_key(&dot.replica.node()) && tables.level() >= Level::LIFECYCLE
 }

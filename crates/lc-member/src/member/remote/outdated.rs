@@ -13,6 +13,8 @@ use lc_policy::{DiscardedRange, KeyClass, RemoteCutoff, Writers, owner_key};
 
 use crate::Error;
 use crate::member::Member;
+use crate::member::conflicts::belongs;
+use crate::member::failover::rollback::visit_entries;
 use crate::member::storage::records::Records;
 
 /// The tables that a full bundle has to replace.
@@ -58,8 +60,10 @@ impl Outdated {
 impl Member {
     /// The tables in which this node still shows its stranded writes.
     pub fn outdated_tables(&self) -> Vec<&str> {
-        let is_stored =
-            |name: &&String| self.is_offline() && self.tables.named_or_enclosing(name).receives(&self.settings.region);
+        let is_stored = |name: &&String| {
+            self.settings.is_offline(&self.tables)
+                && self.tables.named_or_enclosing(name).receives(&self.settings.region)
+        };
         self.outdated.tables.iter().filter(is_stored).map(String::as_str).collect()
     }
 
@@ -113,14 +117,15 @@ impl Member {
 
     /// Marks more than was stranded if the table has lost its home again, which does no harm.
     fn mark_late_writes(&mut self, cutoff: &RemoteCutoff, upto: u64) {
-        let (tables, is_offline) = (self.tables.clone(), self.is_offline());
+        let (tables, is_offline) = (self.tables.clone(), self.settings.is_offline(&self.tables));
         let is_late = |key: &&Bytes| {
-            let is_of_table = self.belongs(owner_key(key), &cutoff.table) && !KeyClass::of(key).survives_failover();
+            let is_of_table =
+                belongs(&self.tables, owner_key(key), &cutoff.table) && !KeyClass::of(key).survives_failover();
             (tables.home_table_of(key).is_some() || is_of_table) && tables.may_receive(&self.settings.region, key)
         };
         let (mut names, mut spans, mut last_seq, mut has_cleared) = (BTreeSet::new(), BTreeSet::new(), 0, false);
         let range = DiscardedRange { replica: self.me, after: cutoff.seq, upto };
-        let is_complete = self.visit_entries(range, &mut |entry| {
+        let is_complete = visit_entries(&self.state_transfer.adopted, &self.write_path.journal, range, &mut |entry| {
             has_cleared |= entry.ops.iter().any(|op| matches!(op, Op::Clear { .. }));
             for key in entry.ops.iter().filter_map(Op::key).filter(is_late) {
                 names.insert(&tables.of_key(owner_key(key)).name);

@@ -15,11 +15,14 @@ use bytes::Bytes;
 use lc_crdt::{Entry, Op, RowError, Rows, SlicedDeletion, rows_changed_by};
 use lc_repl::Time;
 
+use super::Slices;
 use super::batches::Received;
 use super::clearing::Clearing;
 use super::key_set::{EntryKeys, Keys, first_of_each_key};
 use super::schedule::Schedule;
+use crate::Settings;
 use crate::member::storage::disk_repair::{apply_ops_readable, change_readable, is_applied_to_missing};
+use crate::member::storage::records::Records;
 use crate::member::storage::records::locked_keys::EntryLock;
 use crate::member::storage::remote_rows::PREFETCHED_MAX;
 use crate::member::{Member, versions};
@@ -111,6 +114,20 @@ impl Pending {
     }
 }
 
+impl Slices {
+    /// Call before a batch of other nodes' entries.
+    pub(in crate::member) fn begin_arrivals(&mut self, records: &Records) {
+        (self.backlog.size_read_before, self.backlog.rows_deleted) = (records.size_read(), 0);
+    }
+
+    /// Whether the entries that have just arrived have deleted or read so much that their other ops have to wait.
+    fn are_arrivals_over_budget(&self, settings: &Settings, records: &Records) -> bool {
+        let Backlog { size_read_before, rows_deleted, .. } = self.backlog;
+        let work = rows_deleted + records.size_read() - size_read_before;
+        settings.slices.is_some_and(|slices| work > slices.entry_rows_max)
+    }
+}
+
 impl Member {
     /// Whether some entries that count as applied are not in the rows yet.
     pub fn has_backlog(&self) -> bool {
@@ -134,39 +151,27 @@ impl Member {
         self.apply_backlog(u64::MAX);
     }
 
-    /// Call before a batch of other nodes' entries.
-    pub(in crate::member) fn begin_arrivals(&mut self) {
-        (self.slices.backlog.size_read_before, self.slices.backlog.rows_deleted) = (self.records.size_read(), 0);
-    }
-
-    /// Whether the entries that have just arrived have deleted or read so much that their other ops have to wait.
-    fn are_arrivals_over_budget(&self) -> bool {
-        let Backlog { size_read_before, rows_deleted, .. } = self.slices.backlog;
-        let work = rows_deleted + self.records.size_read() - size_read_before;
-        self.settings.slices.is_some_and(|slices| work > slices.entry_rows_max)
-    }
-
     /// Applies an entry of another node, as far as that takes little time. The rest goes to [`Member::add_to_backlog`].
     pub(in crate::member) fn apply_at_once(&mut self, now: Time, entry: &Entry) -> Result<Applied, RowError> {
         if self.goes_to_backlog(entry) {
             return Ok(Applied::default());
         }
         let (mut expired, mut count, mut outcome) = (Vec::new(), 0, Ok(()));
-        self.look_for_popped_twice();
+        self.records.look_for_popped_twice(&self.state_transfer);
         self.records.set_writer(self.has_exact_rows().then_some(entry.dot));
         for op in &entry.ops {
-            expired.extend(self.expired_key(entry, op));
+            expired.extend(self.exchange.notifier.expired_key(&self.records, entry, op));
             outcome =
                 apply_ops_readable(&mut self.records, &self.state_transfer.ranges, entry, std::slice::from_ref(op));
             count += 1;
             // An entry does not show how large the values are that it replaces.
-            if outcome.is_err() || self.are_arrivals_over_budget() {
+            if outcome.is_err() || self.slices.are_arrivals_over_budget(&self.settings, &self.records) {
                 break;
             }
         }
         self.records.set_writer(None);
         self.count_popped_twice(entry);
-        self.note_fresh(now, &entry.ops[..count]);
+        self.exchange.waiters.note_fresh(&self.tables, now, &entry.ops[..count]);
         self.passes.quotas.context().note_ops(&entry.ops[..count]);
         outcome.map(|()| Applied { is_complete: count == entry.ops.len(), ops: count, expired })
     }
@@ -174,7 +179,10 @@ impl Member {
     /// Whether an entry is large, has to follow an entry of the backlog, or needs rows from a bucket.
     fn goes_to_backlog(&mut self, entry: &Entry) -> bool {
         let Some(rows_max) = self.settings.slices.map(|slices| slices.entry_rows_max) else { return false };
-        if entry.ops.len() as u64 > rows_max || self.are_arrivals_over_budget() || self.records.is_entry_cold(entry) {
+        if entry.ops.len() as u64 > rows_max
+            || self.slices.are_arrivals_over_budget(&self.settings, &self.records)
+            || self.records.is_entry_cold(entry)
+        {
             return true;
         }
         if self.records.locked.has_clear() {
@@ -189,7 +197,7 @@ impl Member {
             let of_op = self.size_of_op(entry, op).0;
             rows += of_op;
             self.slices.backlog.rows_deleted += of_op - 1;
-            rows > rows_max || self.are_arrivals_over_budget()
+            rows > rows_max || self.slices.are_arrivals_over_budget(&self.settings, &self.records)
         });
         self.records.set_writer(None);
         is_large
@@ -242,8 +250,8 @@ impl Member {
         // The notifications of so many keys would overflow their queue.
         let has_many_keys = keys.hashes.len() as u64 > 4 * self.settings.slices.unwrap_or_default().entry_rows_max;
         let lock = self.records.locked.entry_added(keys);
-        let is_in_parts = self.notices().tell_anything() && has_many_keys;
-        let part = if is_in_parts { self.part_from(&entry.ops, 0) } else { 0..entry.ops.len() };
+        let is_in_parts = self.exchange.notifier.notices().tell_anything() && has_many_keys;
+        let part = if is_in_parts { part_from(&self.settings, &entry.ops, 0) } else { 0..entry.ops.len() };
         let (backlog, number, size) = (&mut self.slices.backlog, lock.number, entry.ops.len() as u64);
         backlog.bytes += bytes;
         backlog.with_clears.extend((!clears.is_empty()).then_some(number));
@@ -266,12 +274,6 @@ impl Member {
             self.for_each_clear(|_, _, clearing| clearing.skip(&keys));
         }
         is_complete
-    }
-
-    /// About a slice of ops. It ends between two keys, so that a change of one key is announced once.
-    fn part_from(&self, ops: &[Op], start: usize) -> Range<usize> {
-        let length = self.settings.slices.unwrap_or_default().slice_rows.max(1) as usize;
-        start..(start + length..ops.len()).find(|at| ops[*at].key() != ops[at - 1].key()).unwrap_or(ops.len())
     }
 
     fn apply_backlog(&mut self, rows_max: u64) -> Vec<Arc<Entry>> {
@@ -329,7 +331,7 @@ impl Member {
         let must_not_wait = self.records.is_remote && slice_rows < u64::MAX;
         let is_own = pending.entry.dot.replica == self.me;
         if !is_own {
-            self.look_for_popped_twice();
+            self.records.look_for_popped_twice(&self.state_transfer);
         }
         let (first, mut outcome) = (pending.next, Ok(false));
         self.records.set_writer(self.has_exact_rows().then_some(pending.entry.dot));
@@ -351,14 +353,18 @@ impl Member {
         self.records.histories.set_writer(None);
         if !is_own {
             self.count_popped_twice(&pending.entry);
-            self.note_fresh(self.last_time(), &pending.entry.ops[first..pending.next]);
+            self.exchange.waiters.note_fresh(
+                &self.tables,
+                self.failover.last_time(),
+                &pending.entry.ops[first..pending.next],
+            );
             self.passes.quotas.context().note_ops(&pending.entry.ops[first..pending.next]);
         }
         self.note_conflicts();
         if outcome.is_ok() && pending.next == pending.part.end {
             let expired = std::mem::take(&mut pending.expired);
             self.note_notices(&pending.part_entry(), &expired);
-            pending.part = self.part_from(&pending.entry.ops, pending.next);
+            pending.part = part_from(&self.settings, &pending.entry.ops, pending.next);
         }
         outcome
     }
@@ -367,7 +373,7 @@ impl Member {
     fn is_next_op_cold(&mut self, pending: &Pending, slice_rows: u64) -> bool {
         let (entry, deletion) = (&*pending.entry, pending.deletion.as_deref());
         if let Some(clearing) = pending.walk() {
-            return self.is_clear_cold(entry, clearing, slice_rows);
+            return clearing.is_cold(&self.records, entry, slice_rows);
         }
         let (op, rows_max) = (&entry.ops[pending.next], self.settings.slices.unwrap_or_default().entry_rows_max);
         // With an unknown size, a clear would go key by key although a bulk removal is possible.
@@ -420,7 +426,7 @@ impl Member {
         let Pending { entry, next, deletion, clears, size, expired, .. } = pending;
         let op = &entry.ops[*next];
         if deletion.is_none() {
-            expired.extend(self.expired_key(entry, op));
+            expired.extend(self.exchange.notifier.expired_key(&self.records, entry, op));
         }
         let (rows, is_done) = match clears.last_mut().filter(|clearing| clearing.index == *next) {
             None => (self.continue_op(entry, op, deletion, slice_rows)?, deletion.is_none()),
@@ -461,7 +467,9 @@ impl Member {
             return Ok(rows);
         };
         // A store is rebuilt from rows whose digest is exact.
-        self.records.allow_bulk_removal((!self.is_rebuilding()).then_some(self.settings.bulk_removal_rows_min));
+        self.records.allow_bulk_removal(
+            (!self.upkeep.disk_repair.is_rebuilding()).then_some(self.settings.bulk_removal_rows_min),
+        );
         let (ranges, slice_rows) = (&self.state_transfer.ranges, slice_rows.min(DELETED_ROWS_MAX));
         let advance = |rows: &mut dyn Rows| ranges.advance_deletion(rows, (entry, op), progress, slice_rows);
         let is_done = change_readable(&mut self.records, ranges, op, advance);
@@ -477,3 +485,9 @@ impl Member {
 const OVERTAKING_KEYS_MAX: usize = 128;
 /// A step of a deletion keeps its rows in memory.
 const DELETED_ROWS_MAX: u64 = 4096;
+
+/// About a slice of ops. It ends between two keys, so that a change of one key is announced once.
+fn part_from(settings: &Settings, ops: &[Op], start: usize) -> Range<usize> {
+    let length = settings.slices.unwrap_or_default().slice_rows.max(1) as usize;
+    start..(start + length..ops.len()).find(|at| ops[*at].key() != ops[at - 1].key()).unwrap_or(ops.len())
+}

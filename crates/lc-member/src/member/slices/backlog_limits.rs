@@ -4,7 +4,9 @@
 use lc_crdt::Entry;
 use lc_repl::Time;
 
-use crate::member::Member;
+use super::Slices;
+use crate::Settings;
+use crate::member::{Health, Member};
 
 /// Work that needs rows which match the applied vector.
 #[derive(Clone, Copy)]
@@ -21,12 +23,22 @@ pub(super) struct Delays {
     transfer_since: Option<Time>,
 }
 
+impl Slices {
+    pub(super) fn is_backlog_full(&self, settings: &Settings) -> bool {
+        self.backlog.bytes() > settings.replication.inbox_bytes / 2
+    }
+
+    pub(super) fn is_flush_waiting(&self, health: &Health) -> bool {
+        self.delays.flush_since.is_some() && health.writable().is_ok()
+    }
+}
+
 impl Member {
     /// Whether an entry of another node has to be sent again later, because the backlog must shrink first.
     pub(in crate::member) fn backlog_refuses(&self, entry: &Entry) -> bool {
         let is_large = self.settings.slices.is_some_and(|slices| entry.ops.len() as u64 > slices.entry_rows_max);
         let is_slow = || is_large || self.records.is_entry_cold(entry);
-        if self.is_backlog_full() {
+        if self.slices.is_backlog_full(&self.settings) {
             return is_slow() || self.follows_backlog(entry);
         }
         self.is_backlog_overdue() && is_slow() || self.would_queue_too_many_rows(entry, is_large)
@@ -34,7 +46,9 @@ impl Member {
 
     /// Whether the entries that the backlog has refused should be requested again now.
     pub(super) fn backlog_wants_entries(&self) -> bool {
-        let is_refusing = || self.is_backlog_full() || self.is_backlog_overdue() || self.has_too_many_queued_rows();
+        let is_refusing = || {
+            self.slices.is_backlog_full(&self.settings) || self.is_backlog_overdue() || self.has_too_many_queued_rows()
+        };
         !self.has_backlog() || self.slices.backlog.is_in_long_removal() && !is_refusing()
     }
 
@@ -53,7 +67,7 @@ impl Member {
 
     /// Whether work that is due has to wait for the backlog. Work that is not due any more does not wait.
     pub(in crate::member) fn backlog_delays(&mut self, work: Delayed, is_due: bool) -> bool {
-        let (now, waits) = (self.last_time(), is_due && !self.slices.backlog.is_empty());
+        let (now, waits) = (self.failover.last_time(), is_due && !self.slices.backlog.is_empty());
         let since = match work {
             Delayed::Flush => &mut self.slices.delays.flush_since,
             Delayed::Transfer => &mut self.slices.delays.transfer_since,
@@ -62,22 +76,16 @@ impl Member {
         waits
     }
 
-    pub(super) fn is_backlog_full(&self) -> bool {
-        self.slices.backlog.bytes() > self.settings.replication.inbox_bytes / 2
-    }
-
     /// Whether no more large entries are accepted, so that a stream of them cannot delay flushes or a state transfer
     /// for ever. Refusing them would not end a long removal, and would stop replication meanwhile.
     pub(super) fn is_backlog_overdue(&self) -> bool {
         let Delays { flush_since, transfer_since } = self.slices.delays;
-        let has_waited = |since: Option<Time>, max| since.is_some_and(|at| self.last_time().saturating_sub(at) >= max);
+        let has_waited =
+            |since: Option<Time>, max| since.is_some_and(|at| self.failover.last_time().saturating_sub(at) >= max);
         let is_late = has_waited(transfer_since, TRANSFER_WAIT_MAX)
-            || self.is_flush_waiting() && has_waited(flush_since, FLUSH_WAIT_MAX);
-        is_late && !self.slices.backlog.is_in_long_removal() || self.is_flush_waiting() && self.is_flush_behind()
-    }
-
-    pub(super) fn is_flush_waiting(&self) -> bool {
-        self.slices.delays.flush_since.is_some() && self.health.writable().is_ok()
+            || self.slices.is_flush_waiting(&self.health) && has_waited(flush_since, FLUSH_WAIT_MAX);
+        is_late && !self.slices.backlog.is_in_long_removal()
+            || self.slices.is_flush_waiting(&self.health) && self.is_flush_behind()
     }
 }
 

@@ -8,6 +8,8 @@ use lc_repl::{Input, Time};
 
 use super::key_set::{EntryKeys, sample_ops};
 use crate::member::Member;
+use crate::member::failover::rollback::as_it_counts;
+use crate::member::split::without_foreign_ops;
 use crate::{FrameError, Outgoing, Outlines, wire};
 
 /// Consecutive entries of one frame.
@@ -100,8 +102,9 @@ impl Member {
     /// Removes the ops that this region must not have, that belong to another shard, or that a failover has
     /// discarded.
     pub(in crate::member) fn remove_unwanted_ops(&self, received: &mut Received) {
-        for filter in [Member::as_held_here, Member::without_foreign_ops, Member::as_it_counts] {
-            if let Some(filtered) = filter(self, &received.entry) {
+        let as_held_here = |tables: &Tables, entry: &Entry| self.settings.as_held_here(tables, entry);
+        for filter in [&as_held_here as &dyn Fn(&Tables, &Entry) -> _, &without_foreign_ops, &as_it_counts] {
+            if let Some(filtered) = filter(&self.tables, &received.entry) {
                 received.replace(filtered);
             }
         }

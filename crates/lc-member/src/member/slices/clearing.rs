@@ -10,7 +10,9 @@ use bytes::Bytes;
 use lc_crdt::{ElementReset, Entry, KeyResets, Op, RowError, SlicedDeletion, keys_slice};
 
 use crate::member::Member;
+use crate::member::state_transfer::ranges::Ranges;
 use crate::member::storage::disk_repair::{apply_ops_readable, clear_marks_all_missing};
+use crate::member::storage::records::Records;
 
 /// The progress of one clear.
 #[derive(Default)]
@@ -52,6 +54,41 @@ impl Clearing {
     fn deletion(&self, entry: &Entry, key: &Bytes) -> Op {
         Op::Delete { key: key.clone(), resets: self.resets.of(self.resets_in(entry), key) }
     }
+
+    /// Whether the next step of a clear needs rows from a bucket. Starts fetching them, and those of the next keys.
+    pub(super) fn is_cold(&self, records: &Records, entry: &Entry, slice_rows: u64) -> bool {
+        if let Some((op, progress)) = &self.current {
+            return records.is_op_cold(&entry.stamp(), op, Some(progress), slice_rows);
+        }
+        let mut deletions = self.keys.iter().map(|key| self.deletion(entry, key));
+        let Some(next) = deletions.next() else {
+            return !self.has_read_all && records.are_keys_cold(&self.next_row, KEYS_AT_ONCE);
+        };
+        let is_cold = records.is_op_cold(&entry.stamp(), &next, None, slice_rows);
+        if is_cold {
+            let later: Vec<Op> = deletions.collect();
+            records.prefetch_ops(later.iter().map(|op| (entry, op)));
+        }
+        is_cold
+    }
+
+    fn read_keys(&mut self, records: &mut Records, ranges: &Ranges, entry: &Entry) -> Result<(u64, bool), RowError> {
+        // The keys whose records are being fetched are deleted too.
+        records.filling = true;
+        let read = match self.has_read_all {
+            true => Ok((Vec::new(), None)),
+            false => keys_slice(records, &self.next_row, KEYS_AT_ONCE),
+        };
+        records.filling = false;
+        let Some((keys, next_row)) = read.ok().filter(|_| !clear_marks_all_missing(records, ranges)) else {
+            // The op itself handles rows that cannot be read.
+            apply_ops_readable(records, ranges, entry, std::slice::from_ref(&entry.ops[self.index]))?;
+            return Ok((1, true));
+        };
+        self.keys.extend(keys);
+        (self.has_read_all, self.next_row) = (next_row.is_none(), next_row.unwrap_or_default());
+        Ok((KEYS_AT_ONCE / 4, self.has_read_all && self.keys.is_empty()))
+    }
 }
 
 impl Member {
@@ -76,7 +113,7 @@ impl Member {
             }
             (clearing.deletion(entry, &key), None)
         } else {
-            return self.read_keys(entry, clearing);
+            return clearing.read_keys(&mut self.records, &self.state_transfer.ranges, entry);
         };
         let was_large = progress.is_some();
         let rows = self.continue_op(entry, &op, &mut progress, slice_rows)?;
@@ -87,42 +124,6 @@ impl Member {
             self.records.locked.key_deleted(key);
         }
         Ok((rows, false))
-    }
-
-    /// Whether the next step of a clear needs rows from a bucket. Starts fetching them, and those of the next keys.
-    pub(super) fn is_clear_cold(&self, entry: &Entry, clearing: &Clearing, slice_rows: u64) -> bool {
-        if let Some((op, progress)) = &clearing.current {
-            return self.records.is_op_cold(&entry.stamp(), op, Some(progress), slice_rows);
-        }
-        let mut deletions = clearing.keys.iter().map(|key| clearing.deletion(entry, key));
-        let Some(next) = deletions.next() else {
-            return !clearing.has_read_all && self.records.are_keys_cold(&clearing.next_row, KEYS_AT_ONCE);
-        };
-        let is_cold = self.records.is_op_cold(&entry.stamp(), &next, None, slice_rows);
-        if is_cold {
-            let later: Vec<Op> = deletions.collect();
-            self.records.prefetch_ops(later.iter().map(|op| (entry, op)));
-        }
-        is_cold
-    }
-
-    fn read_keys(&mut self, entry: &Entry, clearing: &mut Clearing) -> Result<(u64, bool), RowError> {
-        // The keys whose records are being fetched are deleted too.
-        self.records.filling = true;
-        let read = match clearing.has_read_all {
-            true => Ok((Vec::new(), None)),
-            false => keys_slice(&self.records, &clearing.next_row, KEYS_AT_ONCE),
-        };
-        self.records.filling = false;
-        let ranges = &self.state_transfer.ranges;
-        let Some((keys, next_row)) = read.ok().filter(|_| !clear_marks_all_missing(&self.records, ranges)) else {
-            // The op itself handles rows that cannot be read.
-            apply_ops_readable(&mut self.records, ranges, entry, std::slice::from_ref(&entry.ops[clearing.index]))?;
-            return Ok((1, true));
-        };
-        clearing.keys.extend(keys);
-        (clearing.has_read_all, clearing.next_row) = (next_row.is_none(), next_row.unwrap_or_default());
-        Ok((KEYS_AT_ONCE / 4, clearing.has_read_all && clearing.keys.is_empty()))
     }
 
     /// Applies one clear of the backlog to one key ahead of its turn. Returns the rows that this was worth, and whether

@@ -3,6 +3,7 @@
 use lc_db::{Error, Reply, Txn};
 use lc_repl::Time;
 
+use super::Slices;
 use super::long_write::{Attempts, LongWrite};
 use crate::member::Member;
 use crate::member::passes::Passes;
@@ -59,6 +60,12 @@ impl LongJob {
     }
 }
 
+impl Slices {
+    pub(in crate::member) fn add_long_job(&mut self, write: Box<LongWrite>, task: Box<dyn Task>) {
+        self.jobs.get_mut().push(LongJob { write, task });
+    }
+}
+
 impl Member {
     /// Takes the jobs that have begun since the last call.
     pub fn take_long_jobs(&mut self) -> Vec<LongJob> {
@@ -79,15 +86,11 @@ impl Member {
         write
     }
 
-    pub(in crate::member) fn add_long_job(&mut self, write: Box<LongWrite>, task: Box<dyn Task>) {
-        self.slices.jobs.get_mut().push(LongJob { write, task });
-    }
-
     /// Runs a task that only reads on a snapshot. False if none can be taken now.
     pub(in crate::member) fn start_read_job(&mut self, wall_ms: u64, task: Box<dyn Task>) -> bool {
         let begun = self.begin_long_write((wall_ms, wall_ms), &Attempts::default(), false);
         let Some(Written::Long(snapshot)) = begun else { return false };
-        self.add_long_job(snapshot, task);
+        self.slices.add_long_job(snapshot, task);
         true
     }
 
@@ -98,7 +101,7 @@ impl Member {
             Written::Done(Ok(_), _) => removal.committed(self),
             Written::Long(write) => {
                 R::set_running(&mut self.passes, true);
-                self.add_long_job(write, Box::new(removal));
+                self.slices.add_long_job(write, Box::new(removal));
             }
             Written::Done(Err(_), _) | Written::Wait(_) => {}
         }

@@ -22,6 +22,7 @@ use super::encoded_ops::EncodedOps;
 use super::key_set::{EntryKeys, KeySet, Keys, sample_ops};
 use super::overlay::Overlay;
 use crate::member::Member;
+use crate::member::erasure::check_not_erasing;
 use crate::member::state_transfer::claims::Claims;
 use crate::{Outlines, Wait, Written};
 
@@ -215,7 +216,7 @@ impl Member {
         let now_ms = self.clocks.right(wall_ms);
         let mut rows =
             Overlay::new((snapshot, &self.records), self.settings.table.hash_seed, locks, attempts.keys.clone());
-        *rows.observed.get_mut() = self.new_touched();
+        *rows.observed.get_mut() = self.commits.new_touched();
         Some(Written::Long(Box::new(LongWrite {
             id,
             takes_locks,
@@ -227,7 +228,8 @@ impl Member {
             dot: Dot::new(self.me, self.write_path.next_seq),
             hlc: self.write_path.clock.next(now_ms),
             deps: self.of_others(self.replicator.applied()),
-            claims: (takes_locks && !self.state_transfer.is_even()).then(|| self.claims().into_owned()),
+            claims: (takes_locks && !self.state_transfer.is_even())
+                .then(|| self.state_transfer.claims(&self.replicator, self.me).into_owned()),
             attempt: None,
             now_ms,
             seed,
@@ -243,7 +245,7 @@ impl Member {
     /// Whether a long write is certain to get [`Wait::Snapshot`].
     pub(crate) fn must_wait_to_begin(&self, attempts: &Attempts) -> bool {
         self.slices.running >= RUNNING_MAX
-            || self.is_backlog_full()
+            || self.slices.is_backlog_full(&self.settings)
             || self.is_backlog_overdue()
             || self.snapshots_wait_for_flush()
             || self.records.locked.overlaps(&attempts.keys)
@@ -273,7 +275,7 @@ impl Member {
     /// Whether the next part of a long write can be committed without piling up changed rows in memory.
     pub fn can_commit_part(&self, write: &LongWrite) -> bool {
         let is_applied = self.broken || write.last_entry.is_none_or(|number| !self.slices.backlog.contains(number));
-        is_applied && !self.is_flush_behind() && !self.is_flush_waiting()
+        is_applied && !self.is_flush_behind() && !self.slices.is_flush_waiting(&self.health)
     }
 
     /// Commits a long write, or its last part. The result is that of [`Written::Done`]. After an error for
@@ -337,12 +339,12 @@ impl Member {
                 return Err(RowError::Locked.into());
             }
             self.check_ops(&executed.samples)?;
-            self.check_not_erasing(&executed.ops)?;
+            check_not_erasing(&self.erasing, &executed.ops)?;
             if write.part.is_none() {
                 self.check_sources_among(&executed.ops, &write.rows.observed.borrow(), &Default::default())?;
             }
-            self.check_space_for(&executed.ops, (write.part, executed.next))?;
-            self.check_write_locks(Some(write.id), &executed.ops)?;
+            self.upkeep.space.check_space_for(&mut self.counters, &executed.ops, (write.part, executed.next))?;
+            self.slices.check_write_locks(Some(write.id), &executed.ops)?;
         }
         let Executed { reply, mut ops, samples, keys, encoded, next } =
             std::mem::replace(&mut write.outcome, Err(RowError::Locked.into()))?;

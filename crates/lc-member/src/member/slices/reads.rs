@@ -6,6 +6,7 @@ use lc_journal::Position;
 use lc_policy::KeyClass;
 use lc_store::RowFetch;
 
+use crate::member::residency::check_slots;
 use crate::{Dependency, Member};
 
 pub(crate) type Reading<'a> = dyn FnMut(&View<'_>) -> Result<Reply, Error> + 'a;
@@ -128,7 +129,7 @@ fn check(member: &Member, Read { keys, reader, .. }: &Read<'_>) -> Result<(), Er
     match reader {
         Reader::Client(_) | Reader::System => member.check_read(keys)?,
         Reader::Quorum(_) => {
-            member.check_slots(keys.iter().copied())?;
+            check_slots(&member.tables, keys.iter().copied())?;
             member.check_quorum_read(keys, true)?;
         }
         Reader::Peer => return member.has_records(),

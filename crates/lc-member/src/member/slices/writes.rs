@@ -192,8 +192,8 @@ impl Member {
             let stamp = Stamp { dot, hlc, deps: &deps };
             let part = self.write_path.part;
             let must_not_wait = self.records.is_remote && fetches.is_some();
-            let has_notices = self.notices().tell_anything();
-            let checks_sources = part.is_none() && self.has_unguarded_writes();
+            let has_notices = self.exchange.notifier.notices().tell_anything();
+            let checks_sources = part.is_none() && self.commits.has_unguarded_writes();
             let txn =
                 Txn::new(&mut self.records, stamp, wall_ms, write.seed).under(&self.tables).with_events(has_notices);
             let mut txn = txn.in_region(&self.settings.region).with_quotas(self.passes.quotas.context()).resume(part);
@@ -212,26 +212,23 @@ impl Member {
             let outcome = if is_over_budget { Err(RowError::OverBudget.into()) } else { outcome };
             // The member's own reads of rows are not part of the command's work.
             self.records.budget.set(None);
-            let reply = match outcome {
-                Err(error) => {
-                    self.records.undo();
-                    return Err(error);
-                }
-                Ok(reply) if ops.is_empty() => {
-                    self.records.keep();
-                    return Ok((reply, None));
-                }
-                Ok(reply) => reply,
-            };
+            let reply = outcome.inspect_err(|_| self.records.undo())?;
+            if ops.is_empty() {
+                self.records.keep();
+                return Ok((reply, None));
+            }
             // The claim depends on the keys that the write touches, and these are only known once it is executed.
-            if !even && let Some(claim) = self.claims().instead_of(&deps, &ops, attempt) {
+            let claims = (!even).then(|| self.state_transfer.claims(&self.replicator, self.me));
+            if let Some(claim) = claims.and_then(|claims| claims.instead_of(&deps, &ops, attempt)) {
                 self.records.undo();
                 deps = claim;
                 continue;
             }
-            let checked = self.check_ops(&ops).and_then(|()| self.check_space_for(&ops, (part, next)));
+            let checked = self.check_ops(&ops);
+            let checked =
+                checked.and_then(|()| self.upkeep.space.check_space_for(&mut self.counters, &ops, (part, next)));
             let checked = checked.and_then(|()| uses.map_or(Ok(()), |uses| self.check_sources(&ops, &uses)));
-            if let Err(error) = checked.and_then(|()| self.check_write_locks(None, &ops)) {
+            if let Err(error) = checked.and_then(|()| self.slices.check_write_locks(None, &ops)) {
                 self.records.undo();
                 return Err(error);
             }

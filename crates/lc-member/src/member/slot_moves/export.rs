@@ -7,13 +7,14 @@ use lc_core::{Level, NodeId};
 use lc_crdt::{Address, KeyUsage, LastUse, Op};
 use lc_db::portable::{self, Cursor, Piece};
 use lc_db::{Error, View};
-use lc_policy::{MovePhase, SlotMove, slot_of};
+use lc_policy::{MovePhase, SlotMove, Tables, slot_of};
 use lc_repl::Time;
 
 use super::changed_keys::{BYTES_MAX, Unsent, next_keys};
 use super::has_rows_of;
 use super::message::{Batch, Message, Receipt};
-use crate::member::shard_messages::{self, Recipient};
+use crate::member::shard_messages::Recipient;
+use crate::member::storage::records::Records;
 use crate::{Member, Outgoing};
 
 #[derive(Default)]
@@ -107,7 +108,10 @@ impl Export {
 
     fn next_batch(&mut self, member: &mut Member, now: Time, running: &SlotMove) {
         // Locked rows, and those that a bucket has yet to deliver, are read in a later tick.
-        let is_read = self.refill(member, running).and_then(|()| self.read_queue(member, running)).is_ok();
+        let is_read = self
+            .refill(&member.tables, &mut member.records, running)
+            .and_then(|()| self.read_queue(member, running))
+            .is_ok();
         let is_idle = self.queue.is_empty()
             && member.records.moving.as_ref().is_some_and(|it| it.unscanned.is_none() && it.bytes == 0);
         // The last batch is sent even if it is empty: a target that does not answer must not get the slots.
@@ -122,13 +126,12 @@ impl Export {
     }
 
     /// Continues the scan, or begins a round if the scan is complete or many changes are waiting.
-    fn refill(&mut self, member: &mut Member, running: &SlotMove) -> Result<(), Error> {
-        let Some(changed) = member.records.moving.as_ref().filter(|_| self.queue.is_empty()) else { return Ok(()) };
+    fn refill(&mut self, tables: &Tables, records: &mut Records, running: &SlotMove) -> Result<(), Error> {
+        let Some(changed) = records.moving.as_ref().filter(|_| self.queue.is_empty()) else { return Ok(()) };
         let from = changed.unscanned.as_ref().filter(|_| changed.bytes < BYTES_MAX / 4);
-        let scanned = from.map(|from| {
-            next_keys(&member.records, (&running.slots, from), |key| changed.is_exported(&member.tables, key))
-        });
-        let Some(changed) = &mut member.records.moving else { return Ok(()) };
+        let scanned =
+            from.map(|from| next_keys(records, (&running.slots, from), |key| changed.is_exported(tables, key)));
+        let Some(changed) = &mut records.moving else { return Ok(()) };
         (self.queue, self.rounds) = match scanned.transpose()? {
             Some((keys, next)) => {
                 changed.unscanned = next;
@@ -143,7 +146,7 @@ impl Export {
         let view = View::new(&member.records, member.passes.mover.now_ms, 0).under(&member.tables);
         let view = view.with_quotas(Some(member.passes.quotas.context()));
         let (mut encoded, mut ops) = (Vec::new(), 0);
-        let is_upgraded = shard_messages::level_of(member, running.peer) >= Some(Level::APPLICATIONS);
+        let is_upgraded = member.exchange.mailbox.level_of(running.peer) >= Some(Level::APPLICATIONS);
         while let Some(mut first) = self.queue.first_entry().filter(|_| encoded.len() < BATCH_BYTES && ops < BATCH_OPS)
         {
             let key = first.key().clone();

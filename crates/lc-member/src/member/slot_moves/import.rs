@@ -2,14 +2,16 @@
 
 use std::collections::VecDeque;
 
+use lc_core::ReplicaId;
 use lc_db::portable::Piece;
 use lc_db::{Error, Reply};
-use lc_repl::{Input, Time};
+use lc_repl::{Input, Replicator, Time};
 
 use super::message::{Batch, Message, Receipt};
 use super::{RESTARTED, why_incomplete};
 use crate::member::shard_messages::Sender;
-use crate::{Member, Outgoing, Write};
+use crate::member::slices::batches::Received;
+use crate::{Member, Outgoing, Settings, Write};
 
 #[derive(Default)]
 pub(super) struct Import {
@@ -45,7 +47,7 @@ impl Import {
                 Err(error) => Some(error.to_string()),
             });
         }
-        let everywhere = last_everywhere(member);
+        let everywhere = last_everywhere(&member.settings, &member.replicator, member.me);
         while let Some(seq) = self.unstored.front().copied().filter(|seq| *seq <= everywhere) {
             self.unstored.pop_front();
             (self.receipt.stored, self.receipt.entry) = (self.receipt.stored + 1, Some((member.me.0, seq)));
@@ -81,8 +83,8 @@ impl Import {
 }
 
 /// This node's last entry that is durable on every node.
-fn last_everywhere(member: &Member) -> u64 {
-    let last_at = |node| member.replicator.peers().find(|it| it.0 == node).map_or(0, |it| it.1.have.get(member.me));
-    let peers = member.settings.peers.iter().map(|peer| peer.node).filter(|node| *node != member.settings.node);
-    peers.map(last_at).fold(member.replicator.durable().get(member.me), u64::min)
+fn last_everywhere(settings: &Settings, replicator: &Replicator<Received>, me: ReplicaId) -> u64 {
+    let last_at = |node| replicator.peers().find(|it| it.0 == node).map_or(0, |it| it.1.have.get(me));
+    let peers = settings.peers.iter().map(|peer| peer.node).filter(|node| *node != settings.node);
+    peers.map(last_at).fold(replicator.durable().get(me), u64::min)
 }

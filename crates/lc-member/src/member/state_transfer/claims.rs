@@ -7,8 +7,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{ReplicaId, Span, VersionVector};
 use lc_crdt::{Contexts, Op, key_span};
+use lc_repl::Replicator;
 
-use crate::member::Member;
+use super::StateTransfer;
+use crate::member::slices::batches::Received;
 use crate::member::slices::key_set::first_of_each_key;
 use crate::placement::Alone;
 
@@ -20,11 +22,11 @@ pub(crate) struct Claims<'a> {
     me: ReplicaId,
 }
 
-impl Member {
-    pub(crate) fn claims(&self) -> Claims<'_> {
-        let (contexts, alone) = self.state_transfer.ranges.versions();
-        let applied = self.state_transfer.standing(self.replicator.applied());
-        Claims { contexts: Cow::Borrowed(contexts), alone: alone.clone(), applied, me: self.me }
+impl StateTransfer {
+    pub(crate) fn claims(&self, replicator: &Replicator<Received>, me: ReplicaId) -> Claims<'_> {
+        let (contexts, alone) = self.ranges.versions();
+        let applied = self.standing(replicator.applied());
+        Claims { contexts: Cow::Borrowed(contexts), alone: alone.clone(), applied, me }
     }
 }
 

@@ -13,11 +13,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Dot, Level, NodeId, ReplicaId, VersionVector};
 use lc_crdt::Entry;
-use lc_journal::Position;
-use lc_repl::{Time, Told};
+use lc_journal::{Journal, Position};
+use lc_policy::Tables;
+use lc_repl::{Replicator, Time, Told};
 
 use crate::identity::SEQ_SKIP;
-use crate::member::Member;
+use crate::member::slices::batches::Received;
+use crate::member::{Health, Member};
 use crate::placement::{self, Alone};
 use crate::settings::{Peer, Settings};
 
@@ -74,6 +76,20 @@ impl Departed {
             self.bytes -= first.remove().bytes;
         }
     }
+
+    /// Whether an operator has accepted the loss of the parts that this write lacks.
+    fn may_give_up(&self, settings: &Settings, replicator: &Replicator<Received>, partly: &Partly) -> bool {
+        let origin = partly.entry.dot.replica;
+        let is_replaced = || replicator.peers().any(|(node, it)| node == origin.node() && it.replica > Some(origin));
+        settings.gives_up_lost_writes
+            || !settings.left.is_empty() && (origin.node() != settings.node || !self.has_new_disk)
+            || partly.from.contains(&origin.node()) && is_replaced()
+    }
+
+    /// Whether this node may report its placement version.
+    pub(crate) fn knows_what_it_has(&self, journal: &Journal) -> bool {
+        journal.durable() >= self.told_after
+    }
 }
 
 /// The first write of this node's lost data directory that it lacks.
@@ -86,6 +102,29 @@ fn first_loss(member: &Member) -> Option<Dot> {
     let is_earlier = |replica: ReplicaId| replica.node() == member.settings.node && replica < member.me;
     let (replica, _) = elsewhere.iter().find(|&(replica, seq)| is_earlier(replica) && seq > applied.get(replica))?;
     Some(Dot::new(replica, applied.get(replica) + 1))
+}
+
+impl Settings {
+    /// Whether this region holds all tables of every other region, except for tables that only that region has.
+    fn can_refill_everybody(&self, tables: &std::sync::Arc<Tables>) -> bool {
+        let Settings { region: here, peers, .. } = self;
+        let regions = || self.regions();
+        peers.iter().all(|peer| Alone::of(tables, &peer.region, regions()).can_refill_others(here, &peer.region))
+    }
+}
+
+impl Health {
+    /// Serves no client until this write is applied.
+    pub(super) fn report_lost_write(&mut self, settings: &Settings, tables: &Tables, dot: Dot) {
+        let held = tables.restricted().iter().filter(|table| table.is_held_in(&settings.region));
+        let names = Vec::from_iter(held.map(|table| table.name.as_str())).join(", ");
+        let why = format!(
+            "it lacks writes to restricted tables ({names}) that no other node has. If there is a newer backup of this \
+             node, stop it, run `lightcone restore` and reinitialize it again. To go on without those writes, start it \
+             once with --give-up-lost-writes"
+        );
+        self.lost_writes = Some((dot, why));
+    }
 }
 
 impl Member {
@@ -107,24 +146,16 @@ impl Member {
         self.health.lost_writes.take_if(|(dot, _)| self.replicator.applied().covers(*dot));
         // It takes seconds to learn whether such writes are lost. Until then, clients must not see the rows without them.
         let may_lack = self.incarnation() > 0 && !self.tables.restricted().is_empty();
-        self.health.awaits_own_writes = may_lack && first_loss(self).is_some() && self.has_something_alone();
+        self.health.awaits_own_writes =
+            may_lack && first_loss(self).is_some() && self.settings.has_something_alone(&self.tables);
         let is_new = |replica: ReplicaId| replica.incarnation() > 0;
         if !self.state_transfer.departed.has_new_disk && !self.tables.restricted().is_empty() {
             let mut replicas = self.replicator.peers().filter_map(|(_, peer)| peer.replica).chain([self.me]);
             self.state_transfer.departed.has_new_disk =
                 self.tables.level() >= Level::APPLICATIONS && replicas.any(is_new);
         }
-        self.state_transfer.departed.together =
-            self.is_everybody_there().then(|| self.state_transfer.departed.together.unwrap_or(self.state_transfer.now));
-    }
-
-    pub(crate) fn is_everybody_there(&self) -> bool {
-        self.settings.peers.iter().all(|peer| self.replicator.is_up(peer.node))
-    }
-
-    /// Whether this node may report its placement version.
-    pub(crate) fn knows_what_it_has(&self) -> bool {
-        self.write_path.journal.durable() >= self.state_transfer.departed.told_after
+        self.state_transfer.departed.together = is_everybody_there(&self.settings, &self.replicator)
+            .then(|| self.state_transfer.departed.together.unwrap_or(self.state_transfer.now));
     }
 
     /// Completes a write that arrived without parts that this region needs. Returns the whole write, assembled from
@@ -148,9 +179,9 @@ impl Member {
             self.replicator.ask_everybody(dot.replica);
             return None;
         }
-        if !whole && !self.may_give_up(partly) {
+        if !whole && !self.state_transfer.departed.may_give_up(&self.settings, &self.replicator, partly) {
             if self.incarnation() > 0 {
-                self.report_lost_write(dot);
+                self.health.report_lost_write(&self.settings, &self.tables, dot);
             }
             self.replicator.ask_everybody(dot.replica);
             return None;
@@ -162,29 +193,6 @@ impl Member {
     /// The first write of this node's lost data directory that it lacks, unless its operator has given those up.
     pub(super) fn first_unaccepted_loss(&self) -> Option<Dot> {
         first_loss(self).filter(|_| !self.settings.gives_up_lost_writes)
-    }
-
-    /// Serves no client until this write is applied.
-    pub(super) fn report_lost_write(&mut self, dot: Dot) {
-        let held = self.tables.restricted().iter().filter(|table| table.is_held_in(&self.settings.region));
-        let tables = Vec::from_iter(held.map(|table| table.name.as_str())).join(", ");
-        let why = format!(
-            "it lacks writes to restricted tables ({tables}) that no other node has. If there is a newer backup of this \
-             node, stop it, run `lightcone restore` and reinitialize it again. To go on without those writes, start it \
-             once with --give-up-lost-writes"
-        );
-        self.health.lost_writes = Some((dot, why));
-    }
-
-    /// Whether an operator has accepted the loss of the parts that this write lacks.
-    fn may_give_up(&self, partly: &Partly) -> bool {
-        let origin = partly.entry.dot.replica;
-        let is_replaced =
-            || self.replicator.peers().any(|(node, it)| node == origin.node() && it.replica > Some(origin));
-        self.settings.gives_up_lost_writes
-            || !self.settings.left.is_empty()
-                && (origin.node() != self.settings.node || !self.state_transfer.departed.has_new_disk)
-            || partly.from.contains(&origin.node()) && is_replaced()
     }
 
     /// Whether every other node has reported that it has no other part of a write.
@@ -204,7 +212,7 @@ impl Member {
     /// Counts the incomplete writes of removed nodes when a state transfer replaces them. The transferred records lack
     /// the tables that only this region stores.
     pub(crate) fn count_departed(&mut self, adopted: &[(ReplicaId, u64)]) {
-        if !self.has_something_alone() {
+        if !self.settings.has_something_alone(&self.tables) {
             return;
         }
         for (replica, seq) in adopted.iter().filter(|(replica, _)| self.settings.left.contains(&replica.node())) {
@@ -230,10 +238,12 @@ impl Member {
             begun.merge(&ranges.seen(applied));
         }
         let is_left = |&(replica, seq): &(ReplicaId, u64)| {
-            seq > applied.get(replica) && self.settings.left.contains(&replica.node()) && self.is_nowhere_else(replica)
+            seq > applied.get(replica)
+                && self.settings.left.contains(&replica.node())
+                && is_nowhere_else(&self.settings, &self.tables, &self.replicator, replica)
         };
         let begun: Vec<(ReplicaId, u64)> = begun.iter().filter(is_left).collect();
-        if begun.is_empty() || !self.can_refill_everybody() {
+        if begun.is_empty() || !self.settings.can_refill_everybody(&self.tables) {
             return;
         }
         let mut applied = applied.clone();
@@ -252,30 +262,14 @@ impl Member {
     pub(crate) fn skip_departed(&mut self, lost: &VersionVector) -> bool {
         let lasts = |since: Time| self.state_transfer.now.saturating_sub(since) >= KNOWN_WITHIN;
         let may_skip = self.state_transfer.departed.together.is_some_and(lasts)
-            && lost.iter().all(|(replica, _)| self.is_nowhere_else(replica))
-            && self.can_refill_everybody();
+            && lost.iter().all(|(replica, _)| is_nowhere_else(&self.settings, &self.tables, &self.replicator, replica))
+            && self.settings.can_refill_everybody(&self.tables);
         if may_skip {
             let mut applied = self.replicator.applied().clone();
             lost.iter().for_each(|(replica, seq)| applied.raise(replica, own_seq_after(self.settings.node, seq)));
             self.caught(applied);
         }
         may_skip
-    }
-
-    /// Whether every other node is reachable, and has reported since the removal that it has no more of a replica's
-    /// writes than this node.
-    fn is_nowhere_else(&self, replica: ReplicaId) -> bool {
-        let next = Dot::new(replica, self.replicator.applied().get(replica) + 1);
-        let placed = self.tables.placement_version();
-        let lacks = |node: NodeId| self.replicator.told_of(node, next, placed) == Some(Told::Lacks);
-        self.is_everybody_there() && self.settings.peers.iter().all(|peer| lacks(peer.node))
-    }
-
-    /// Whether this region holds all tables of every other region, except for tables that only that region has.
-    fn can_refill_everybody(&self) -> bool {
-        let Settings { region: here, peers, .. } = &self.settings;
-        let regions = || self.settings.regions();
-        peers.iter().all(|peer| Alone::of(&self.tables, &peer.region, regions()).can_refill_others(here, &peer.region))
     }
 }
 
@@ -293,3 +287,21 @@ fn own_seq_after(node: NodeId, seq: u64) -> u64 {
 const KNOWN_WITHIN: Time = Time::from_secs(5);
 /// Bytes of incomplete writes that are remembered. The latest writes are forgotten first, and sent again.
 const PARTLY_BYTES_MAX: usize = 16 << 20;
+
+pub(crate) fn is_everybody_there(settings: &Settings, replicator: &Replicator<Received>) -> bool {
+    settings.peers.iter().all(|peer| replicator.is_up(peer.node))
+}
+
+/// Whether every other node is reachable, and has reported since the removal that it has no more of a replica's
+/// writes than this node.
+fn is_nowhere_else(
+    settings: &Settings,
+    tables: &Tables,
+    replicator: &Replicator<Received>,
+    replica: ReplicaId,
+) -> bool {
+    let next = Dot::new(replica, replicator.applied().get(replica) + 1);
+    let placed = tables.placement_version();
+    let lacks = |node: NodeId| replicator.told_of(node, next, placed) == Some(Told::Lacks);
+    is_everybody_there(settings, replicator) && settings.peers.iter().all(|peer| lacks(peer.node))
+}

@@ -2,9 +2,12 @@
 //! this node serves none until it has the records that existed when it joined.
 
 use lc_core::VersionVector;
-use lc_repl::Time;
+use lc_repl::{Replicator, Time};
 
+use super::StateTransfer;
+use crate::Settings;
 use crate::member::Member;
+use crate::member::slices::batches::Received;
 
 /// The progress that a new node must make before it serves clients.
 #[derive(Clone, Debug, Default)]
@@ -17,6 +20,26 @@ pub(crate) struct Newcomer {
     goal: Option<VersionVector>,
     /// Since when all reachable peers have been empty, as in a cluster without any writes.
     nothing_since: Option<Time>,
+}
+
+impl StateTransfer {
+    /// Whether this new node should delay a transfer from another region, because a neighbour may be about to connect.
+    pub(crate) fn looks_for_neighbour(
+        &self,
+        settings: &Settings,
+        replicator: &Replicator<Received>,
+        now: Time,
+    ) -> bool {
+        let Some(newcomer) = &self.newcomer else { return false };
+        let sources = replicator.sources();
+        let mut neighbours = settings.peers.iter().filter(|peer| peer.region == settings.region).peekable();
+        let is_alone = neighbours.peek().is_none();
+        let is_heard = neighbours.any(|peer| sources.contains(&peer.node));
+        match newcomer.placed_at {
+            None => true,
+            Some(at) => !is_alone && !is_heard && now.saturating_sub(at) < NEIGHBOUR_LINKS_WITHIN,
+        }
+    }
 }
 
 impl Member {
@@ -68,25 +91,12 @@ impl Member {
     /// Starts serving clients once a new node has the records that existed when it joined.
     pub(crate) fn look_at_newcomer(&mut self, now: Time) {
         let Some(mut newcomer) = self.state_transfer.newcomer.take() else { return };
-        newcomer.goal = newcomer.goal.take().or_else(|| self.had_by_nearest());
+        newcomer.goal = newcomer.goal.take().or_else(|| had_by_nearest(&self.replicator));
         if newcomer.is_placed {
             newcomer.placed_at.get_or_insert(now);
         }
         let is_complete = newcomer.is_placed && self.is_complete(&mut newcomer, now);
         self.await_as((!is_complete).then_some(newcomer));
-    }
-
-    /// Whether this new node should delay a transfer from another region, because a neighbour may be about to connect.
-    pub(crate) fn looks_for_neighbour(&self, now: Time) -> bool {
-        let Some(newcomer) = &self.state_transfer.newcomer else { return false };
-        let sources = self.replicator.sources();
-        let mut neighbours = self.settings.peers.iter().filter(|peer| peer.region == self.settings.region).peekable();
-        let is_alone = neighbours.peek().is_none();
-        let is_heard = neighbours.any(|peer| sources.contains(&peer.node));
-        match newcomer.placed_at {
-            None => true,
-            Some(at) => !is_alone && !is_heard && now.saturating_sub(at) < NEIGHBOUR_LINKS_WITHIN,
-        }
     }
 
     fn is_complete(&self, newcomer: &mut Newcomer, now: Time) -> bool {
@@ -101,15 +111,15 @@ impl Member {
         }
         now.saturating_sub(*newcomer.nothing_since.get_or_insert(now)) >= NOTHING_FOR
     }
-
-    /// The entries of the nearest peer that has any. A peer without entries may be new as well.
-    fn had_by_nearest(&self) -> Option<VersionVector> {
-        let have = |node| self.replicator.peers().find(|(other, _)| *other == node).map(|(_, peer)| peer.have);
-        self.replicator.sources().into_iter().filter_map(have).find(|have| !have.is_empty())
-    }
 }
 
 /// Longer than two nodes of a region need to connect once one of them has learned of the other.
 const NEIGHBOUR_LINKS_WITHIN: Time = Time::from_secs(1);
 /// Longer than the nearest and the farthest nodes of a region need to connect to a new node.
 const NOTHING_FOR: Time = Time::from_secs(2);
+
+/// The entries of the nearest peer that has any. A peer without entries may be new as well.
+fn had_by_nearest(replicator: &Replicator<Received>) -> Option<VersionVector> {
+    let have = |node| replicator.peers().find(|(other, _)| *other == node).map(|(_, peer)| peer.have);
+    replicator.sources().into_iter().filter_map(have).find(|have| !have.is_empty())
+}

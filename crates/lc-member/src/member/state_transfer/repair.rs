@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use lc_core::{NodeId, VersionVector};
+use lc_policy::Tables;
 use lc_repl::{Alarm, Time};
 
+use super::StateTransfer;
 use super::ranges::Purpose;
-use crate::member::Member;
+use crate::member::{Health, Member};
 
 /// The records found so far that differ from a peer's.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -131,6 +133,66 @@ impl Repair {
     }
 }
 
+impl StateTransfer {
+    /// A peer has the same records again.
+    pub(crate) fn on_agreed(&mut self, health: &mut Health, peer: NodeId) {
+        self.repairs.diverged.remove(&peer);
+        health.agreed(peer);
+        if self.repairs.diverged.is_empty() {
+            health.forget_corruption();
+        }
+    }
+
+    fn note_progress(&mut self) {
+        let bytes = self.ranges.progress().map(|(_, progress)| progress.bytes);
+        let found = &self.repairs.found;
+        if let Some(repair) = self.repairs.repair.as_mut().filter(|repair| repair.state == RepairState::Replacing) {
+            repair.bytes = bytes.unwrap_or(0).max(repair.bytes);
+            repair.replaced = found.clone();
+        }
+    }
+
+    /// Records the keys that differed from the peer's, with the number of rows of each.
+    pub(crate) fn on_differed(&mut self, tables: &Tables, differed: &BTreeMap<Bytes, u64>) {
+        let tables = tables.clone();
+        self.repairs.found.ranges += 1;
+        for (key, rows) in differed {
+            self.repairs.found.add(&tables.of_key(key).name, key, *rows);
+        }
+        self.note_progress();
+    }
+
+    /// The comparison with this peer has ended.
+    pub(crate) fn on_compared(&mut self, peer: Option<NodeId>) {
+        let found = std::mem::take(&mut self.repairs.found);
+        if let Some(divergence) = peer.and_then(|peer| self.repairs.diverged.get_mut(&peer)) {
+            divergence.found = Some(found);
+        }
+    }
+
+    /// All differences are replaced, and must be flushed.
+    pub(crate) fn on_replaced(&mut self, bytes: u64) {
+        self.note_progress();
+        if let Some(repair) = &mut self.repairs.repair {
+            repair.bytes = bytes;
+        }
+    }
+
+    pub(crate) fn end_repair(&mut self, outcome: Result<(), String>) {
+        let now = self.now;
+        if let Some(repair) = self.repairs.repair.as_mut().filter(|repair| repair.is_under_way()) {
+            repair.state = match outcome {
+                Ok(()) => {
+                    // Differences that were found earlier may not exist any more.
+                    self.repairs.diverged.values_mut().for_each(|it| (it.found, it.compared) = (None, None));
+                    RepairState::Done(now)
+                }
+                Err(why) => RepairState::GivenUp(now, why),
+            };
+        }
+    }
+}
+
 impl Member {
     /// Peers that have the same entries but different records.
     pub fn diverged(&self) -> impl Iterator<Item = &Divergence> {
@@ -149,7 +211,7 @@ impl Member {
 
     /// The nearest reachable node that stores every table of which this region has data.
     pub fn nearest_holder(&self) -> Option<NodeId> {
-        self.holders_of_all(&self.replicator.sources()).first().copied()
+        self.settings.holders_of_all(&self.tables, &self.replicator.sources()).first().copied()
     }
 
     /// Compares all records with those of a peer, and replaces the ones that differ. Writes continue meanwhile. None is
@@ -205,25 +267,6 @@ impl Member {
         }
     }
 
-    /// A peer has the same records again.
-    pub(crate) fn on_agreed(&mut self, peer: NodeId) {
-        self.state_transfer.repairs.diverged.remove(&peer);
-        self.health.agreed(peer);
-        if self.state_transfer.repairs.diverged.is_empty() {
-            self.health.forget_corruption();
-        }
-    }
-
-    /// Records the keys that differed from the peer's, with the number of rows of each.
-    pub(crate) fn on_differed(&mut self, differed: &BTreeMap<Bytes, u64>) {
-        let tables = self.tables.clone();
-        self.state_transfer.repairs.found.ranges += 1;
-        for (key, rows) in differed {
-            self.state_transfer.repairs.found.add(&tables.of_key(key).name, key, *rows);
-        }
-        self.note_progress();
-    }
-
     /// Starts a comparison with a diverged peer that was not compared recently.
     pub(crate) fn compare_diverged(&mut self, now: Time) {
         let sources = self.replicator.sources();
@@ -238,49 +281,15 @@ impl Member {
         self.begin_filling(now, Purpose::Compare, vec![peer]);
     }
 
-    /// The comparison with this peer has ended.
-    pub(crate) fn on_compared(&mut self, peer: Option<NodeId>) {
-        let found = std::mem::take(&mut self.state_transfer.repairs.found);
-        if let Some(divergence) = peer.and_then(|peer| self.state_transfer.repairs.diverged.get_mut(&peer)) {
-            divergence.found = Some(found);
-        }
-    }
-
-    /// All differences are replaced, and must be flushed.
-    pub(crate) fn on_replaced(&mut self, bytes: u64) {
-        self.note_progress();
-        if let Some(repair) = &mut self.state_transfer.repairs.repair {
-            repair.bytes = bytes;
-        }
-    }
-
     /// All differences are replaced, and on the disk.
     pub(crate) fn on_repaired(&mut self) {
         self.counters.repairs += 1;
         self.counters.repaired_stretches += self.state_transfer.repairs.found.ranges;
-        self.note_progress();
+        self.state_transfer.note_progress();
         if let Some(repair) = &mut self.state_transfer.repairs.repair {
             repair.state = RepairState::Counting;
         }
         self.passes.scrub.restart_after_repair(&mut self.records);
-    }
-
-    pub(crate) fn end_repair(&mut self, outcome: Result<(), String>) {
-        let now = self.state_transfer.now;
-        if let Some(repair) = self.state_transfer.repairs.repair.as_mut().filter(|repair| repair.is_under_way()) {
-            repair.state = match outcome {
-                Ok(()) => {
-                    // Differences that were found earlier may not exist any more.
-                    self.state_transfer
-                        .repairs
-                        .diverged
-                        .values_mut()
-                        .for_each(|it| (it.found, it.compared) = (None, None));
-                    RepairState::Done(now)
-                }
-                Err(why) => RepairState::GivenUp(now, why),
-            };
-        }
     }
 
     /// Aborts a comparison or repair whose peer has long been silent, and a comparison that finds too many differences.
@@ -302,9 +311,9 @@ impl Member {
         if !replaces && stands.0 > COMPARED_BYTES_MAX {
             self.state_transfer.repairs.found.more = true;
             self.state_transfer.ranges.abort_fill();
-            return self.on_compared(from);
+            return self.state_transfer.on_compared(from);
         }
-        self.note_progress();
+        self.state_transfer.note_progress();
         let reached = from.is_some_and(|from| self.replicator.sources().contains(&from));
         let (timeout, why) = match reached {
             true => (TIMEOUT, "has not sent anything for 30 s"),
@@ -316,18 +325,7 @@ impl Member {
         self.state_transfer.ranges.abort_fill();
         if replaces {
             let region = from.map_or("an unknown region", |from| self.region_of(from)).to_owned();
-            self.end_repair(Err(format!("{region} {why}")));
-        }
-    }
-
-    fn note_progress(&mut self) {
-        let bytes = self.state_transfer.ranges.progress().map(|(_, progress)| progress.bytes);
-        let found = &self.state_transfer.repairs.found;
-        if let Some(repair) =
-            self.state_transfer.repairs.repair.as_mut().filter(|repair| repair.state == RepairState::Replacing)
-        {
-            repair.bytes = bytes.unwrap_or(0).max(repair.bytes);
-            repair.replaced = found.clone();
+            self.state_transfer.end_repair(Err(format!("{region} {why}")));
         }
     }
 }

@@ -1,5 +1,6 @@
 //! The limits on unflushed rows. The further flushes fall behind, the more sources of changes are held back.
 
+use crate::Settings;
 use crate::member::Member;
 
 /// Sizes of the unflushed rows, in bytes.
@@ -24,17 +25,19 @@ impl DirtyLimits {
     }
 }
 
-impl Member {
+impl Settings {
     fn dirty_limits(&self) -> DirtyLimits {
-        DirtyLimits::of(self.settings.dirty_bytes_max)
+        DirtyLimits::of(self.dirty_bytes_max)
     }
+}
 
+impl Member {
     pub(crate) fn is_flush_behind(&self) -> bool {
-        self.dirty_bytes() > self.dirty_limits().slow_writers
+        self.dirty_bytes() > self.settings.dirty_limits().slow_writers
     }
 
     pub(crate) fn must_writers_wait_for_flush(&self) -> bool {
-        self.dirty_bytes() > self.dirty_limits().stop_writers
+        self.dirty_bytes() > self.settings.dirty_limits().stop_writers
     }
 
     /// Whether the entries, records and bundles of other nodes have to wait for a flush. They do not wait while a
@@ -46,8 +49,8 @@ impl Member {
     /// The same, once entries of this encoded size have been applied too.
     pub(crate) fn must_peers_wait_after(&self, entry_bytes: usize) -> bool {
         self.dirty_bytes() + entry_bytes * ROW_BYTES_PER_ENTRY_BYTE
-            > self.dirty_limits().stop_peers.max(STOP_PEERS_BYTES_MIN)
-            && !self.is_rebuilding()
+            > self.settings.dirty_limits().stop_peers.max(STOP_PEERS_BYTES_MIN)
+            && !self.upkeep.disk_repair.is_rebuilding()
             && !self.upkeep.disk_repair.blocks_flush
     }
 }

@@ -8,7 +8,7 @@ use lc_policy::{KeyClass, SqlKey};
 use lc_repl::Time;
 
 use crate::Error;
-use crate::member::Member;
+use crate::member::{Counters, Member};
 
 /// The free space on the disk, as far as it is known.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -117,6 +117,43 @@ impl DiskSpace {
         self.tight = free_bytes.is_some_and(|free| free < needed.saturating_add(dirty_bytes));
         self.enough_bytes = to_go_on;
     }
+
+    fn refuse_for_space(&self, counters: &mut Counters) -> Result<(), lc_db::Error> {
+        let Some(refusal) = self.refusal() else { return Ok(()) };
+        counters.writes_without_space += 1;
+        Err(refusal)
+    }
+
+    /// Refuses a write before it is tried.
+    pub(crate) fn check_space(&self, counters: &mut Counters) -> Result<(), lc_db::Error> {
+        if self.is_used_up() || self.stalled.is_some() { self.refuse_for_space(counters) } else { Ok(()) }
+    }
+
+    /// Refuses an executed write if space is low, unless its ops only delete data. A write of several entries is judged
+    /// by its first part, and its other parts may use the reserve: a refusal would leave it half done.
+    pub(crate) fn check_space_for(
+        &self,
+        counters: &mut Counters,
+        ops: &[Op],
+        (part, next): (Option<Part>, Option<Part>),
+    ) -> Result<(), lc_db::Error> {
+        if !self.is_low() || part.is_some() {
+            return Ok(());
+        }
+        // The first part of a copy only empties and hides the destination.
+        let begins_copy = next.is_some() && ops.iter().any(|op| matches!(op, Op::Expire { .. }));
+        if begins_copy || !only_remove(ops) { self.refuse_for_space(counters) } else { Ok(()) }
+    }
+
+    /// Records whether the journal could be written, or why it waits.
+    pub(crate) fn note_journal_error(&mut self, error: Option<&Error>) {
+        self.journal_waits = self.waits(error);
+    }
+
+    /// Records whether rows could be flushed, or why they wait.
+    pub(crate) fn note_flush_error(&mut self, error: Option<&Error>) {
+        self.flush_waits = self.waits(error);
+    }
 }
 
 impl Member {
@@ -141,43 +178,6 @@ impl Member {
         if !self.records.histories.has_frozen() {
             self.upkeep.space.removed_bytes = self.records.removed_map_bytes;
         }
-    }
-
-    /// Refuses a write before it is tried.
-    pub(crate) fn check_space(&mut self) -> Result<(), lc_db::Error> {
-        let space = &self.upkeep.space;
-        if space.is_used_up() || space.stalled.is_some() { self.refuse_for_space() } else { Ok(()) }
-    }
-
-    /// Refuses an executed write if space is low, unless its ops only delete data. A write of several entries is judged
-    /// by its first part, and its other parts may use the reserve: a refusal would leave it half done.
-    pub(crate) fn check_space_for(
-        &mut self,
-        ops: &[Op],
-        (part, next): (Option<Part>, Option<Part>),
-    ) -> Result<(), lc_db::Error> {
-        if !self.upkeep.space.is_low() || part.is_some() {
-            return Ok(());
-        }
-        // The first part of a copy only empties and hides the destination.
-        let begins_copy = next.is_some() && ops.iter().any(|op| matches!(op, Op::Expire { .. }));
-        if begins_copy || !only_remove(ops) { self.refuse_for_space() } else { Ok(()) }
-    }
-
-    /// Records whether the journal could be written, or why it waits.
-    pub(crate) fn journal_waits(&mut self, error: Option<&Error>) {
-        self.upkeep.space.journal_waits = self.upkeep.space.waits(error);
-    }
-
-    /// Records whether rows could be flushed, or why they wait.
-    pub(crate) fn flush_waits(&mut self, error: Option<&Error>) {
-        self.upkeep.space.flush_waits = self.upkeep.space.waits(error);
-    }
-
-    fn refuse_for_space(&mut self) -> Result<(), lc_db::Error> {
-        let Some(refusal) = self.upkeep.space.refusal() else { return Ok(()) };
-        self.counters.writes_without_space += 1;
-        Err(refusal)
     }
 }
 

@@ -26,11 +26,13 @@ use super::map_lengths::{MapLengths, put_placeholders};
 use super::missing::{Missing, element_span, span_lost_with};
 use super::records::{Records, Standing};
 use super::salvage::{Lost, Notes, Plan, Sums, keys_of_lost, look, lost_at_opening, rebuild};
+use crate::Settings;
 use crate::ledger::Ledger;
 use crate::log::unreadable_upto;
 use crate::member::Member;
-use crate::member::state_transfer::adopted_bytes;
+use crate::member::failover::rollback::past_discarded;
 use crate::member::state_transfer::ranges::{Purpose, Ranges};
+use crate::member::state_transfer::{StateTransfer, adopted_bytes};
 use crate::placement::Alone;
 use crate::watches::Change;
 
@@ -134,6 +136,60 @@ impl DiskRepair {
     pub(crate) fn put_aside(&self) -> (u64, u64) {
         (self.aside.len() as u64, self.aside.iter().map(|(_, bytes)| bytes).sum())
     }
+
+    /// Whether a read has failed because of corruption since the last call.
+    pub(crate) fn met_corruption(&mut self, records: &Records) -> bool {
+        let failed = records.table.store().corrupt_reads();
+        let met = failed > self.noted;
+        self.noted = failed;
+        met
+    }
+
+    /// Whether the store is about to be rebuilt, so that no state transfer may run.
+    pub(crate) fn is_rebuilding(&self) -> bool {
+        match self.stage {
+            Stage::Healthy | Stage::Dropping => false,
+            // A state transfer may run until the next attempt, because the repair may be waiting for it to end.
+            Stage::Look => self.now >= self.again_at,
+            _ => true,
+        }
+    }
+
+    pub(crate) fn wants_flush(&self) -> bool {
+        self.stage == Stage::Flush
+    }
+
+    /// Records the start of a flush of all dirty rows.
+    pub(crate) fn on_flush_begin(&mut self, records: &Records, standing: &Standing) {
+        match self.stage {
+            Stage::Flush => self.stage = Stage::Flushing,
+            Stage::Flushing | Stage::Rebuild => {}
+            _ => return,
+        }
+        self.flushed = standing.clone();
+        self.flushed_missing = records.missing.clone();
+    }
+
+    /// Whether the current job is a repair job rather than a flush.
+    pub(crate) fn has_worked(&self) -> bool {
+        matches!(self.stage, Stage::Looking | Stage::Rebuilding | Stage::Dropping)
+    }
+
+    /// Retries from this step after a delay. No error means that the disk had no space.
+    fn retry(&mut self, stage: Stage, error: Option<&lc_store::Error>) {
+        self.stage = stage;
+        self.again_at = self.now + AGAIN_AFTER;
+        self.trouble =
+            Some(error.map_or_else(
+                || "the disk has no space for a second copy of the records".to_owned(),
+                ToString::to_string,
+            ));
+    }
+
+    /// Remembers which records are missing when a transfer begins, so that it does not count later losses as repaired.
+    pub(crate) fn count_misses(&mut self, records: &Records) {
+        self.misses = records.misses;
+    }
 }
 
 /// Disk repair as operators see it.
@@ -232,6 +288,18 @@ fn deleted_partial_map<'a>(records: &Records, op: &'a Op) -> Option<&'a [u8]> {
     (!records.missing.has_whole(key)).then_some(key.as_ref())
 }
 
+impl StateTransfer {
+    /// Whether all of this node's local metadata is known without reading the store.
+    fn knows_own_notes(&self) -> bool {
+        self.is_even() && !self.ranges.has_doubts() && self.ranges.progress().is_none()
+    }
+
+    fn own_notes(&self, records: &Records) -> Notes {
+        let adopted = &self.adopted;
+        Notes { adopted: (!adopted.is_empty()).then(|| adopted_bytes(adopted)), missing: records.missing.clone() }
+    }
+}
+
 impl Member {
     /// The disk repair in progress; `None` if all records can be read.
     pub fn disk_repair_view(&self) -> Option<DiskRepairView> {
@@ -253,14 +321,6 @@ impl Member {
     /// nothing is missing.
     pub fn put_aside(&self) -> &[(String, u64)] {
         &self.upkeep.disk_repair.aside
-    }
-
-    /// Whether a read has failed because of corruption since the last call.
-    pub(crate) fn met_corruption(&mut self) -> bool {
-        let failed = self.records.table.store().corrupt_reads();
-        let met = failed > self.upkeep.disk_repair.noted;
-        self.upkeep.disk_repair.noted = failed;
-        met
     }
 
     /// Starts a disk repair if any read has failed, including a client's.
@@ -287,31 +347,6 @@ impl Member {
         self.report_corruption();
     }
 
-    /// Whether the store is about to be rebuilt, so that no state transfer may run.
-    pub(crate) fn is_rebuilding(&self) -> bool {
-        match self.upkeep.disk_repair.stage {
-            Stage::Healthy | Stage::Dropping => false,
-            // A state transfer may run until the next attempt, because the repair may be waiting for it to end.
-            Stage::Look => self.upkeep.disk_repair.now >= self.upkeep.disk_repair.again_at,
-            _ => true,
-        }
-    }
-
-    pub(crate) fn disk_repair_wants_flush(&self) -> bool {
-        self.upkeep.disk_repair.stage == Stage::Flush
-    }
-
-    /// Records the start of a flush of all dirty rows.
-    pub(crate) fn on_repair_flush_begin(&mut self, standing: &Standing) {
-        match self.upkeep.disk_repair.stage {
-            Stage::Flush => self.upkeep.disk_repair.stage = Stage::Flushing,
-            Stage::Flushing | Stage::Rebuild => {}
-            _ => return,
-        }
-        self.upkeep.disk_repair.flushed = standing.clone();
-        self.upkeep.disk_repair.flushed_missing = self.records.missing.clone();
-    }
-
     /// The next step of the repair that needs exclusive use of the store, as a job that runs like a flush.
     pub(crate) fn begin_disk_repair_job(&mut self) -> Option<FlushJob<dyn Store>> {
         let repair = &mut self.upkeep.disk_repair;
@@ -334,7 +369,7 @@ impl Member {
                 let maps = match MapLengths::begin(&mut self.records, repair.flushed_missing.partial_maps()) {
                     Ok(maps) => maps,
                     Err(error) => {
-                        self.retry_disk_repair(Stage::Look, Some(&error));
+                        self.upkeep.disk_repair.retry(Stage::Look, Some(&error));
                         return None;
                     }
                 };
@@ -344,7 +379,8 @@ impl Member {
                     maps,
                     standing: repair.flushed.clone(),
                     // During a state transfer only a part of the ledger can be lost, at startup. The rest of it is copied then.
-                    notes: (repair.lost.own && self.knows_own_notes()).then(|| self.own_notes()),
+                    notes: (repair.lost.own && self.state_transfer.knows_own_notes())
+                        .then(|| self.state_transfer.own_notes(&self.records)),
                 };
                 let bytes = usize::try_from(self.records.table.store().approximate_bytes()).unwrap_or(usize::MAX);
                 let work = move |store: &dyn Store| *outcome.lock() = Some(Outcome::Rebuilt(rebuild(store, &plan)));
@@ -367,13 +403,15 @@ impl Member {
         let outcome = self.upkeep.disk_repair.outcome.lock().take();
         match (self.upkeep.disk_repair.stage, outcome) {
             (Stage::Looking, Some(Outcome::Looked(Ok(lost)))) => self.looked(lost),
-            (Stage::Looking, Some(Outcome::Looked(Err(error)))) => self.retry_disk_repair(Stage::Look, Some(&error)),
-            (Stage::Looking, _) => self.retry_disk_repair(Stage::Look, None),
+            (Stage::Looking, Some(Outcome::Looked(Err(error)))) => {
+                self.upkeep.disk_repair.retry(Stage::Look, Some(&error))
+            }
+            (Stage::Looking, _) => self.upkeep.disk_repair.retry(Stage::Look, None),
             (Stage::Flushing, _) => self.upkeep.disk_repair.stage = Stage::Rebuild,
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Ok(sums)))) => return self.rebuilt(&sums),
             // More rows have become unreadable since the scan.
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Corrupt { .. })))) => {
-                self.retry_disk_repair(Stage::Look, Some(&error));
+                self.upkeep.disk_repair.retry(Stage::Look, Some(&error));
             }
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error @ lc_store::Error::Engine { .. })))) => {
                 // The store's rows are unknown until it is reopened.
@@ -381,9 +419,9 @@ impl Member {
                 return Err(error.into());
             }
             (Stage::Rebuilding, Some(Outcome::Rebuilt(Err(error)))) => {
-                self.retry_disk_repair(Stage::Rebuild, Some(&error))
+                self.upkeep.disk_repair.retry(Stage::Rebuild, Some(&error))
             }
-            (Stage::Rebuilding, _) => self.retry_disk_repair(Stage::Rebuild, None),
+            (Stage::Rebuilding, _) => self.upkeep.disk_repair.retry(Stage::Rebuild, None),
             (Stage::Dropping, outcome) => {
                 self.upkeep.disk_repair.stage = Stage::Healthy;
                 match outcome {
@@ -397,23 +435,6 @@ impl Member {
         Ok(())
     }
 
-    /// Whether the current job is a repair job rather than a flush.
-    pub(crate) fn has_worked(&self) -> bool {
-        matches!(self.upkeep.disk_repair.stage, Stage::Looking | Stage::Rebuilding | Stage::Dropping)
-    }
-
-    /// Retries from this step after a delay. No error means that the disk had no space.
-    fn retry_disk_repair(&mut self, stage: Stage, error: Option<&lc_store::Error>) {
-        let repair = &mut self.upkeep.disk_repair;
-        repair.stage = stage;
-        repair.again_at = repair.now + AGAIN_AFTER;
-        repair.trouble =
-            Some(error.map_or_else(
-                || "the disk has no space for a second copy of the records".to_owned(),
-                ToString::to_string,
-            ));
-    }
-
     fn looked(&mut self, lost: Lost) {
         self.upkeep.disk_repair.trouble = None;
         self.upkeep.disk_repair.blocks_flush = false;
@@ -423,7 +444,7 @@ impl Member {
             self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + SUSPICION_AFTER;
             return;
         }
-        if lost.own && !self.knows_own_notes() {
+        if lost.own && !self.state_transfer.knows_own_notes() {
             // The repair waits for the end of the state transfer.
             self.upkeep.disk_repair.stage = Stage::Look;
             self.upkeep.disk_repair.again_at = self.upkeep.disk_repair.now + LOOK_AGAIN_AFTER;
@@ -436,18 +457,6 @@ impl Member {
         self.records.table.set_unreadable(lost.gaps.clone());
         self.upkeep.disk_repair.lost = lost;
         self.upkeep.disk_repair.stage = Stage::Flush;
-    }
-
-    /// Whether all of this node's local metadata is known without reading the store.
-    fn knows_own_notes(&self) -> bool {
-        self.state_transfer.is_even()
-            && !self.state_transfer.ranges.has_doubts()
-            && self.state_transfer.ranges.progress().is_none()
-    }
-
-    fn own_notes(&self) -> Notes {
-        let adopted = &self.state_transfer.adopted;
-        Notes { adopted: (!adopted.is_empty()).then(|| adopted_bytes(adopted)), missing: self.records.missing.clone() }
     }
 
     fn rebuilt(&mut self, sums: &Sums) -> Result<(), crate::Error> {
@@ -477,11 +486,11 @@ impl Member {
     pub(crate) fn fetch_missing(&mut self, now: Time) -> bool {
         let awaits_scan = self.upkeep.disk_repair.stage == Stage::Look || self.records.has_placeholders;
         let since = self.upkeep.disk_repair.without_source_since.take();
-        if self.records.missing.is_empty() || self.is_rebuilding() || awaits_scan {
+        if self.records.missing.is_empty() || self.upkeep.disk_repair.is_rebuilding() || awaits_scan {
             return !self.records.missing.is_empty();
         }
         let sources = self.sources_of_missing();
-        self.upkeep.disk_repair.trouble = sources.is_empty().then(|| self.why_nobody());
+        self.upkeep.disk_repair.trouble = sources.is_empty().then(|| why_nobody(&self.settings));
         self.upkeep.disk_repair.without_source_since = sources.is_empty().then(|| since.unwrap_or(now));
         if !sources.is_empty() {
             self.upkeep.disk_repair.misses = self.records.misses;
@@ -489,11 +498,6 @@ impl Member {
         }
         self.report_corruption();
         true
-    }
-
-    /// Remembers which records are missing when a transfer begins, so that it does not count later losses as repaired.
-    pub(crate) fn count_misses(&mut self) {
-        self.upkeep.disk_repair.misses = self.records.misses;
     }
 
     /// The reachable nodes that can supply the missing records.
@@ -504,23 +508,18 @@ impl Member {
         let sources = match keys.filter(|keys| !keys.is_empty()) {
             // A rollback without the journal, as after a restore, cannot tell the keys. The rows of the tables that only
             // this region stores are readable and stay, because no failover has replaced their primary.
-            None if self.records.rolled_back && self.has_something_alone() => {
+            None if self.records.rolled_back && self.settings.has_something_alone(&self.tables) => {
                 let here = &self.settings.region;
                 let alone = Alone::of(&self.tables, here, self.settings.regions());
                 peers.into_iter().filter(|&node| alone.can_refill_others(self.region_of(node), here)).collect()
             }
-            None => self.holders_of_all(&peers),
+            None => self.settings.holders_of_all(&self.tables, &peers),
             Some(keys) => {
                 let has = |node: &NodeId| keys.iter().all(|key| self.tables.may_hold(self.region_of(*node), key));
                 peers.into_iter().filter(has).collect()
             }
         };
-        self.past_discarded(sources)
-    }
-
-    fn why_nobody(&self) -> String {
-        let alone = self.settings.peers.is_empty();
-        if alone { ALONE.to_owned() } else { "no reachable region stores all of this region's tables".to_owned() }
+        past_discarded(&self.tables, &self.replicator, sources)
     }
 
     /// The missing records of these ranges have arrived. More may be missing by now.
@@ -585,3 +584,8 @@ const STUCK: &str = "this node's local metadata became unreadable during a state
     empty data directory and reinitialize it with `lightcone region reinitialize-node`";
 const ALONE: &str = "no other region has them; the node serves the remaining records, and the lost records can only be \
     restored from a backup";
+
+fn why_nobody(settings: &Settings) -> String {
+    let alone = settings.peers.is_empty();
+    if alone { ALONE.to_owned() } else { "no reachable region stores all of this region's tables".to_owned() }
+}

@@ -33,7 +33,7 @@ impl Member {
             || self.passes.retention.lacks(self.write_path.journal.current_key_since())
             || self.state_transfer.wants_flush()
             || self.foreign_rows.wants_flush()
-            || self.disk_repair_wants_flush()
+            || self.upkeep.disk_repair.wants_flush()
             || self.upkeep.flushes.wish == FlushWish::Asked;
         // A restart must not begin from rows with half of an entry applied. The journal has the whole entry.
         if self.upkeep.flushes.under_way || self.health.writable().is_err() {
@@ -49,7 +49,7 @@ impl Member {
             return None;
         }
         self.upkeep.disk_repair.list_unflushed_rows(&mut self.records);
-        self.store_unguarded();
+        self.commits.store_unguarded(&self.tables, &mut self.records);
         let standing = self.standing();
         let job = self.records.table.begin_flush(standing.clone())?;
         if !again {
@@ -58,10 +58,10 @@ impl Member {
             self.state_transfer.flush_begins();
             self.foreign_rows.flush_begins();
             if self.records.is_digest_pending() {
-                self.upkeep.flushes.freed_at = Some(self.last_time());
+                self.upkeep.flushes.freed_at = Some(self.failover.last_time());
             } else {
                 // Disk repair needs the exact digest of the stored rows, so it waits for the next flush otherwise.
-                self.on_repair_flush_begin(&standing);
+                self.upkeep.disk_repair.on_flush_begin(&self.records, &standing);
             }
         }
         self.upkeep.flushes.under_way = true;
@@ -78,7 +78,7 @@ impl Member {
             return Ok(self.records.table.abandon_flush(done));
         }
         match self.records.table.finish_flush(done) {
-            Ok(flushed) if self.has_worked() => {
+            Ok(flushed) if self.upkeep.disk_repair.has_worked() => {
                 self.advance_disk_repair()?;
                 Ok(flushed)
             }
@@ -88,14 +88,14 @@ impl Member {
                 self.passes.retention.flush_succeeded();
                 self.state_transfer.flush_succeeded();
                 self.foreign_rows.flush_succeeded();
-                self.flush_waits(None);
+                self.upkeep.space.note_flush_error(None);
                 self.advance_disk_repair()?;
                 Ok(flushed)
             }
             Err(error) => {
                 let error = Error::from(error);
                 match error.fault() {
-                    Fault::Unavailable => self.flush_waits(Some(&error)),
+                    Fault::Unavailable => self.upkeep.space.note_flush_error(Some(&error)),
                     _ => self.health.fail(error.to_string()),
                 }
                 Err(error)
@@ -105,20 +105,22 @@ impl Member {
 
     /// Whether a flush can succeed without an operator's help.
     pub(crate) fn can_flush(&self) -> bool {
-        self.health.writable().is_ok() && !self.records.table.flushes_again() && !self.is_rebuilding()
+        self.health.writable().is_ok()
+            && !self.records.table.flushes_again()
+            && !self.upkeep.disk_repair.is_rebuilding()
     }
 
     /// Whether the row table needs a flush for another reason than its size.
     fn rows_want_flush(&self) -> bool {
         let table = &self.records.table;
-        let has_rested = |at: Time| self.last_time().abs_diff(at) >= FREE_EVERY;
+        let has_rested = |at: Time| self.failover.last_time().abs_diff(at) >= FREE_EVERY;
         let frees_rows = self.records.is_digest_pending() && self.upkeep.flushes.freed_at.is_none_or(has_rested);
         frees_rows || table.has_many_layers() || table.dirty_changes() >= DIRTY_CHANGES_MAX
     }
 
     /// Whether the rows reflect exactly the applied entries, and no repair depends on their digest.
     pub(crate) fn has_exact_rows(&self) -> bool {
-        let is_repairing = self.is_rebuilding() || !self.records.missing.is_empty();
+        let is_repairing = self.upkeep.disk_repair.is_rebuilding() || !self.records.missing.is_empty();
         self.state_transfer.is_even() && !self.state_transfer.ranges.has_doubts() && !is_repairing
     }
 

@@ -8,7 +8,7 @@ use lc_crdt::{
     DeletionSlice, Entry, Kind, Op, RowError, Rows, SlicedDeletion, Stamp, apply_op, element_prefix, element_row,
     forget_row, head_row, keys_slice,
 };
-use lc_policy::Writers;
+use lc_policy::{Tables, Writers};
 use lc_store::{RowFetch, prefetching, without_waiting};
 
 use super::records::{Lost, Records};
@@ -34,28 +34,6 @@ impl RemoteRows {
 }
 
 impl Member {
-    /// Reads the rows that the member needs where it cannot try again: its own metadata, and the locks of transactions.
-    /// Their ranges stay in the store's cache for as long as they are read often.
-    pub(crate) fn read_pinned_rows(&self) {
-        if !self.records.is_remote {
-            return;
-        }
-        let store = self.records.table.store();
-        let read = |from: &[u8], to: &[u8]| store.scan_with_tombstones(from, Some(to), false).for_each(drop);
-        read(b"m\0", b"m\x01");
-        for table in self.tables.iter().filter(|table| table.policy.writers != Writers::Any) {
-            let (head, first) = (head_row(&table.locks_key()), element_prefix(&table.locks_key(), Kind::Hash));
-            read(&head, &[&head[..], b"\0"].concat());
-            // A field's hash has four bytes, and the name of a lock begins with a low byte.
-            read(&first, &[&first[..], &[u8::MAX; 5]].concat());
-        }
-    }
-
-    /// Whether [`Member::read_pinned_rows`] would have to wait. Starts fetching its rows.
-    pub(crate) fn are_pinned_rows_cold(&self) -> bool {
-        self.records.is_remote && !without_waiting(|| self.read_pinned_rows()).1.is_empty()
-    }
-
     /// Starts fetching the heads of these keys, all at once.
     pub fn fetch_heads<K: AsRef<[u8]>>(&self, keys: &[K]) -> Vec<RowFetch> {
         if !self.records.is_remote {
@@ -67,7 +45,7 @@ impl Member {
 
     /// Starts fetching this node's rows for a quorum read.
     pub fn fetch_quorum_rows(&self, keys: &[Bytes]) -> Vec<RowFetch> {
-        without_waiting(|| self.quorum_rows(keys).is_ok()).1
+        without_waiting(|| self.records.quorum_rows(&self.settings, &self.tables, keys).is_ok()).1
     }
 
     /// How often the member has waited for the network since its first tick.
@@ -85,7 +63,7 @@ impl Member {
         }
         self.upkeep.remote.ticks += 1;
         if self.records.may_have_locks || self.is_transferring() || self.upkeep.remote.ticks.is_multiple_of(PIN_TICKS) {
-            self.are_pinned_rows_cold();
+            self.records.are_pinned_rows_cold(&self.tables);
         }
         self.note_remote_losses();
     }
@@ -161,6 +139,28 @@ impl Records {
             Op::Clear { .. } => {}
             _ => drop(apply_op(&mut DryRun::of(self), stamp, op)),
         }
+    }
+
+    /// Reads the rows that the member needs where it cannot try again: its own metadata, and the locks of transactions.
+    /// Their ranges stay in the store's cache for as long as they are read often.
+    pub(crate) fn read_pinned_rows(&self, tables: &Tables) {
+        if !self.is_remote {
+            return;
+        }
+        let store = self.table.store();
+        let read = |from: &[u8], to: &[u8]| store.scan_with_tombstones(from, Some(to), false).for_each(drop);
+        read(b"m\0", b"m\x01");
+        for table in tables.iter().filter(|table| table.policy.writers != Writers::Any) {
+            let (head, first) = (head_row(&table.locks_key()), element_prefix(&table.locks_key(), Kind::Hash));
+            read(&head, &[&head[..], b"\0"].concat());
+            // A field's hash has four bytes, and the name of a lock begins with a low byte.
+            read(&first, &[&first[..], &[u8::MAX; 5]].concat());
+        }
+    }
+
+    /// Whether [`Member::read_pinned_rows`] would have to wait. Starts fetching its rows.
+    pub(crate) fn are_pinned_rows_cold(&self, tables: &Tables) -> bool {
+        self.is_remote && !without_waiting(|| self.read_pinned_rows(tables)).1.is_empty()
     }
 }
 

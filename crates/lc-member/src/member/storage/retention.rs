@@ -13,6 +13,7 @@ use super::records::Records;
 use crate::member::Member;
 use crate::member::archiving::ArchiveMoment;
 use crate::member::changes::FeedRetention;
+use crate::member::failover::rollback::version_with_failovers;
 use crate::member::slices::batches::Received;
 use crate::settings::{DiskBounds, Settings};
 
@@ -266,8 +267,8 @@ impl Member {
     /// truncation chosen before it is running. Nothing is reported until the entries from before a change of tables or
     /// nodes are durable.
     pub(crate) fn report_placement(&mut self) {
-        self.replicator.require_placement(self.version_with_failovers());
-        if !self.knows_what_it_has() {
+        self.replicator.require_placement(version_with_failovers(&self.tables));
+        if !self.state_transfer.departed.knows_what_it_has(&self.write_path.journal) {
             return;
         }
         let preparing = self.tables.preparing().filter(|_| !self.passes.retention.truncating);

@@ -14,23 +14,24 @@ use super::images::{Images, RowImages};
 use crate::member::Member;
 use crate::member::forwarding::primary_lookup::Executor;
 use crate::member::storage::map_lengths::is_placeholder;
+use crate::member::storage::records::Records;
 use crate::member::storage::remote_rows::row_error;
 
 impl VersionedMaps for Member {
     fn versions(&self, table: &str) -> Result<Versions<'_>, MapError> {
-        history(self, table)?.versions()
+        history(&self.records, table)?.versions()
     }
 
     fn pin(&self, table: &str, number: u64) -> Result<PinnedVersion<'_>, MapError> {
-        history(self, table)?.pin(number)
+        history(&self.records, table)?.pin(number)
     }
 
     fn has_lease(&self, key: &[u8]) -> bool {
-        self.is_sole_writer(key) && self.holds_lease() || self.holds_read_lease(&[key])
+        self.is_sole_writer(key) && self.failover.holds_lease() || self.holds_read_lease(&[key])
     }
 
     fn is_pending(&self, table: &str, dot: Dot) -> Result<bool, MapError> {
-        history(self, table)?.is_pending(dot)
+        history(&self.records, table)?.is_pending(dot)
     }
 
     fn map_after(&self, table: &str, id: u64) -> Result<Option<u64>, MapError> {
@@ -63,7 +64,7 @@ impl VersionedMaps for Member {
     }
 
     fn element(&self, map: MapAt<'_>, name: &[u8]) -> Result<Option<Bytes>, MapError> {
-        let (history, row) = (history(self, map.table)?, element_row(map.key, Kind::Map, name));
+        let (history, row) = (history(&self.records, map.table)?, element_row(map.key, Kind::Map, name));
         let version = history.resolve(map)?;
         let frozen = history.frozen_with(version);
         let cell = match (images_of(history, frozen).get(&row).and_then(|images| images.at(version)), frozen) {
@@ -81,7 +82,7 @@ impl VersionedMaps for Member {
         down: bool,
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<Option<Vec<u8>>, MapError> {
-        let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
+        let (history, [from, to]) = (history(&self.records, map.table)?, rows_of(map.key, names));
         let (version, prefix) = (history.resolve(map)?, &from[..from.len() - names.0.len()]);
         let frozen = history.frozen_with(version);
         let mut images = images_of(history, frozen).range(&from..&to);
@@ -99,7 +100,7 @@ impl VersionedMaps for Member {
     }
 
     fn has_later_change(&self, map: MapAt<'_>, names: Names<'_>) -> Result<bool, MapError> {
-        let (history, [from, to]) = (history(self, map.table)?, rows_of(map.key, names));
+        let (history, [from, to]) = (history(&self.records, map.table)?, rows_of(map.key, names));
         let version = history.resolve(map)?;
         history.check_images(map)?;
         let frozen = history.frozen_with(version);
@@ -125,8 +126,8 @@ impl VersionedMaps for Member {
     }
 }
 
-fn history<'a>(member: &'a Member, table: &str) -> Result<&'a History, MapError> {
-    member.records.histories.partitions.get(table.as_bytes()).ok_or(MapError::NoDatabase)
+fn history<'a>(records: &'a Records, table: &str) -> Result<&'a History, MapError> {
+    records.histories.partitions.get(table.as_bytes()).ok_or(MapError::NoDatabase)
 }
 
 fn images_of<'a>(history: &'a History, frozen: Option<&'a Frozen>) -> &'a Images {

@@ -5,10 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::Bytes;
 use lc_core::Dot;
 use lc_policy::{Homes, SlotChange, Tables, sql_database, sql_partition};
+use lc_repl::Replicator;
 
 use super::super::{Cursor, FeedError, has_readable_rows, slots};
 use super::{partitions, rows};
 use crate::Member;
+use crate::member::slices::batches::Received;
+use crate::member::storage::retention::Retention;
 
 /// The latest departures that this process has seen, oldest first.
 #[derive(Debug, Default)]
@@ -51,7 +54,7 @@ impl Departure {
         let discards = discards.map(|(table, ranges)| (table.clone(), ranges.clone())).collect();
         let tables = tables.with_homes(Homes { discards, ..Homes::default() });
         let has_cut = slots::cut(change).all(|dot| member.replicator.applied().covers(dot));
-        let (schema, fetches) = lc_store::without_waiting(|| rows::schema(member, name));
+        let (schema, fetches) = lc_store::without_waiting(|| rows::schema(&member.records, name));
         let mut schema = schema.ok().filter(|_| fetches.is_empty() && has_cut && has_readable_rows(member))?;
         let mut bytes = tables.iter().count() * TABLE_BYTES;
         for descriptor in schema.0.values_mut() {
@@ -65,9 +68,9 @@ impl Departure {
     /// `Some` if the shard had the feed's database at the cursor and has lost it since, unless that
     /// [is forgotten](Departure::is_forgotten).
     pub(in super::super) fn after<'a>(member: &'a Member, cursor: &Cursor) -> Result<Option<&'a Departure>, FeedError> {
-        let Some(change) = next_loss(member, cursor) else { return Ok(None) };
-        match find(member, cursor, change) {
-            None if cursor.is_in_snapshot() || has_shown_lost_writes(member, cursor) => {
+        let Some(change) = next_loss(&member.tables, cursor) else { return Ok(None) };
+        match find(&member.passes.retention, cursor, change) {
+            None if cursor.is_in_snapshot() || has_shown_lost_writes(&member.tables, &member.replicator, cursor) => {
                 Err(FeedError::expired(FORGOTTEN))
             }
             found => Ok(found),
@@ -76,24 +79,24 @@ impl Departure {
 
     /// Whether the database has left since the cursor, and this node lacks its schema. The feed can then pass only
     /// entries that have not changed it.
-    pub(in super::super) fn is_forgotten(member: &Member, cursor: &Cursor) -> bool {
-        next_loss(member, cursor).is_some_and(|change| find(member, cursor, change).is_none())
+    pub(in super::super) fn is_forgotten(tables: &Tables, retention: &Retention, cursor: &Cursor) -> bool {
+        next_loss(tables, cursor).is_some_and(|change| find(retention, cursor, change).is_none())
     }
 }
 
-fn next_loss<'a>(member: &'a Member, cursor: &Cursor) -> Option<&'a SlotChange> {
-    cursor.next_database_move(&member.tables).filter(|_| !cursor.lacks_database())
+fn next_loss<'a>(tables: &'a Tables, cursor: &Cursor) -> Option<&'a SlotChange> {
+    cursor.next_database_move(tables).filter(|_| !cursor.lacks_database())
 }
 
-fn find<'a>(member: &'a Member, cursor: &Cursor, change: &SlotChange) -> Option<&'a Departure> {
-    let mut kept = member.passes.retention.feeds.departures.0.iter();
+fn find<'a>(retention: &'a Retention, cursor: &Cursor, change: &SlotChange) -> Option<&'a Departure> {
+    let mut kept = retention.feeds.departures.0.iter();
     kept.find(|it| it.version == change.version && it.tables.named(&cursor.table).is_some())
 }
 
 /// Whether the consumer may be owed a notice of discarded writes. The catalogue keeps the ranges of departed tables.
-fn has_shown_lost_writes(member: &Member, cursor: &Cursor) -> bool {
-    !member.replicator.applied().covers_all(&cursor.shown)
-        || member.tables.homes().discards.iter().any(|(table, ranges)| {
+fn has_shown_lost_writes(tables: &Tables, replicator: &Replicator<Received>, cursor: &Cursor) -> bool {
+    !replicator.applied().covers_all(&cursor.shown)
+        || tables.homes().discards.iter().any(|(table, ranges)| {
             sql_partition(table).is_some_and(|(database, number)| {
                 let mut later = ranges.iter().skip(cursor.discards_of(number));
                 sql_database(&cursor.table) == Some(database) && later.any(|it| cursor.shown.get(it.replica) > it.after)

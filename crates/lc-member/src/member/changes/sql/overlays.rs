@@ -67,7 +67,7 @@ impl OverlayReader {
             false => [map.to_be_bytes().into(), Vec::new()],
         };
         OverlayReader {
-            journal: JournalReader::after(member, &overlay.before),
+            journal: JournalReader::after(&member.replicator, &member.write_path.journal, &overlay.before),
             before: overlay.before.clone(),
             commit,
             id: overlay.id,
@@ -80,7 +80,9 @@ impl OverlayReader {
 
     /// Prepares [`OverlayReader::read`].
     pub(super) fn prepare(&mut self, member: &Member) -> Result<Step, FeedError> {
-        match has_entries_after(member, &self.before).then(|| self.journal.prepare(member)) {
+        match has_entries_after(&member.state_transfer.adopted, &member.write_path.journal, &self.before)
+            .then(|| self.journal.prepare(member))
+        {
             None | Some(Step::Idle) => Err(FeedError::expired(GAP)),
             Some(step) => Ok(step),
         }

@@ -13,11 +13,12 @@ use super::SqlRow;
 use super::overlays::Overlay;
 use super::writes::STATE;
 use crate::Member;
+use crate::member::storage::records::Records;
 
 /// The descriptors by their keys, and the last entry that has changed one.
-pub(super) fn schema(member: &Member, table: &str) -> Result<(BTreeMap<Bytes, Bytes>, Option<Dot>), RowError> {
+pub(super) fn schema(records: &Records, table: &str) -> Result<(BTreeMap<Bytes, Bytes>, Option<Dot>), RowError> {
     let (prefix, mut cells) = (element_prefix(&SqlKey::SCHEMA.in_table(table), Kind::Map), Vec::new());
-    member.records.scan(&prefix, &past(&prefix), &mut |row, cell| {
+    records.scan(&prefix, &past(&prefix), &mut |row, cell| {
         cells.push((Bytes::copy_from_slice(&row[prefix.len()..]), cell.clone()));
         true
     })?;
@@ -25,23 +26,23 @@ pub(super) fn schema(member: &Member, table: &str) -> Result<(BTreeMap<Bytes, By
     for (key, cell) in cells {
         descriptors.extend(written(cell)?.map(|(_, value)| (key, value)));
     }
-    let marker = member.records.get(&element_row(&SqlKey::Map(STATE).in_table(table), Kind::Map, LAST_DDL))?;
+    let marker = records.get(&element_row(&SqlKey::Map(STATE).in_table(table), Kind::Map, LAST_DDL))?;
     Ok((descriptors, marker.map(written).transpose()?.flatten().map(|(dot, _)| dot)))
 }
 
 /// The entry that has last committed or ended an overlay of a partition, and whether the overlay remains.
-pub(super) fn overlay_state(member: &Member, table: &str) -> Result<Option<(Dot, bool)>, RowError> {
-    let cell = member.records.get(&element_row(&SqlKey::OVERLAY_STATE.in_table(table), Kind::Map, OVERLAY))?;
+pub(super) fn overlay_state(records: &Records, table: &str) -> Result<Option<(Dot, bool)>, RowError> {
+    let cell = records.get(&element_row(&SqlKey::OVERLAY_STATE.in_table(table), Kind::Map, OVERLAY))?;
     let Some((dot, record)) = cell.map(written).transpose()?.flatten() else { return Ok(None) };
     Ok(Some((dot, Overlay::decode(0, record)?.is_some())))
 }
 
 /// The next rows of a map from an id on, and the id up to which they are complete.
-pub(super) fn page(member: &Member, key: &[u8], from: u64) -> Result<(Vec<(Dot, SqlRow)>, u64), RowError> {
+pub(super) fn page(records: &Records, key: &[u8], from: u64) -> Result<(Vec<(Dot, SqlRow)>, u64), RowError> {
     let (prefix, from) = (element_prefix(key, Kind::Map), element_row(key, Kind::Map, &from.to_be_bytes()));
     let id_of = |row: &[u8]| row.strip_prefix(&prefix[..])?.first_chunk().copied().map(u64::from_be_bytes);
     let (mut cells, mut bytes, mut next) = (Vec::new(), 0, None);
-    let edge = member.records.scan_within(&from..&past(&prefix), false, &mut { DEAD_ROWS_MAX }, &mut |row, cell| {
+    let edge = records.scan_within(&from..&past(&prefix), false, &mut { DEAD_ROWS_MAX }, &mut |row, cell| {
         if cells.len() >= ROWS_MAX || bytes >= PAGE_BYTES {
             next = id_of(row);
             return false;

@@ -16,6 +16,7 @@ use super::{Executed, Execution, Origin, Primary, Stage};
 use crate::Outgoing;
 use crate::member::Member;
 use crate::member::failover::heartbeats::Delays;
+use crate::member::forwarding::Forwarding;
 use crate::member::forwarding::routes::Route;
 use crate::member::forwarding::sender::request_bytes;
 use crate::member::slices::jobs::Task;
@@ -100,25 +101,18 @@ impl Primary {
         self.set_queued(origin, parked.request.attempt);
         true
     }
-}
-
-impl Member {
-    /// Whether forwarded writes run on a snapshot, or wait for locked keys.
-    pub(in crate::member) fn has_long_requests(&self) -> bool {
-        !self.exchange.forwarding.primary.long.is_empty()
-    }
 
     pub(in crate::member::forwarding) fn is_long_request(&self, origin: &Origin) -> bool {
-        self.exchange.forwarding.primary.long.running.contains(&origin.request_id())
+        self.long.running.contains(&origin.request_id())
     }
 
     pub(in crate::member::forwarding) fn is_parked_request(&self, origin: &Origin) -> bool {
-        self.exchange.forwarding.primary.long.parked.contains_key(&origin.request_id())
+        self.long.parked.contains_key(&origin.request_id())
     }
 
     /// Takes a retry of a running or parked request, or a request that has to follow one. Returns whether it was taken.
     pub(super) fn waits_for_long_request(&mut self, route: Route, id: u64, request: &WriteRequest) -> bool {
-        let (long, of_sender) = (&mut self.exchange.forwarding.primary.long, |id| (route.node, request.asker, id));
+        let (long, of_sender) = (&mut self.long, |id| (route.node, request.asker, id));
         if long.is_empty() {
             return false;
         }
@@ -133,6 +127,28 @@ impl Member {
         long.running.contains(&of_sender(id)) || follows && long.park(route, id, request, Attempts::default())
     }
 
+    fn park_or_refuse(
+        &mut self,
+        origin: &Origin,
+        request: &WriteRequest,
+        attempts: Attempts,
+    ) -> Option<Result<Executed, Error>> {
+        let is_parked = self.long.park(origin.route, origin.id, request, attempts);
+        if is_parked {
+            self.forget_state(origin);
+        }
+        (!is_parked).then(|| Err(lc_crdt::RowError::Locked.into()))
+    }
+}
+
+impl Forwarding {
+    /// Whether forwarded writes run on a snapshot, or wait for locked keys.
+    pub(in crate::member) fn has_long_requests(&self) -> bool {
+        !self.primary.long.is_empty()
+    }
+}
+
+impl Member {
     /// Like [`Member::execute`]. `None`: the request is running on a snapshot, or is parked.
     pub(in crate::member::forwarding) fn execute_or_continue_later(
         &mut self,
@@ -142,14 +158,14 @@ impl Member {
         mut attempts: Attempts,
     ) -> Option<Result<Executed, Error>> {
         if request.write.watched_here(Some(&self.tables)).any(|(key, ..)| self.records.locked.has_any(Keys::One(key))) {
-            return self.park_or_refuse(origin, request, attempts);
+            return self.exchange.forwarding.primary.park_or_refuse(origin, request, attempts);
         }
         match self.execute((now, wall_ms), origin, (request, again), Stage::Start(&mut attempts)) {
             Err(error) if error.is_locked() => {
                 if self.records.is_remote {
                     self.fetch_heads(&request.write.keys());
                 }
-                self.park_or_refuse(origin, request, attempts)
+                self.exchange.forwarding.primary.park_or_refuse(origin, request, attempts)
             }
             outcome => outcome.transpose(),
         }
@@ -166,20 +182,7 @@ impl Member {
         self.exchange.forwarding.primary.forget_state(origin);
         self.exchange.forwarding.primary.long.running.insert(origin.request_id());
         let task = LongRequest { origin: origin.clone(), request: request.clone(), again: again.cloned(), execution };
-        self.add_long_job(write, Box::new(task));
-    }
-
-    fn park_or_refuse(
-        &mut self,
-        origin: &Origin,
-        request: &WriteRequest,
-        attempts: Attempts,
-    ) -> Option<Result<Executed, Error>> {
-        let is_parked = self.exchange.forwarding.primary.long.park(origin.route, origin.id, request, attempts);
-        if is_parked {
-            self.exchange.forwarding.primary.forget_state(origin);
-        }
-        (!is_parked).then(|| Err(lc_crdt::RowError::Locked.into()))
+        self.slices.add_long_job(write, Box::new(task));
     }
 
     /// Commits and answers a request that has run on a snapshot. All conditions for executing it are checked again.
@@ -201,12 +204,21 @@ impl Member {
                 Some(Ok(Executed::without_write(Reply::Error(LongWrite::interrupted(&error)))))
             }
             Err(_) if write.was_killed => Some(Ok(Executed::without_write(Reply::Error(Error::script_killed())))),
-            Err(error) if error.is_locked() => self.park_or_refuse(&origin, &request, write.take_attempts()),
+            Err(error) if error.is_locked() => {
+                self.exchange.forwarding.primary.park_or_refuse(&origin, &request, write.take_attempts())
+            }
             outcome => outcome.transpose(),
         };
         match outcome {
             Some(Ok(executed)) => self.exchange.forwarding.primary.finish(origin, executed),
-            Some(Err(why)) => self.refuse(&origin, &request, &why.to_string(), out),
+            Some(Err(why)) => self.exchange.forwarding.primary.refuse(
+                &self.settings,
+                &self.tables,
+                &origin,
+                &request,
+                &why.to_string(),
+                out,
+            ),
             None => {}
         }
         self.finish_long_attempt(moment.0, attempt, self.last_dot() != before || write.is_partly_committed(), out);
@@ -216,7 +228,7 @@ impl Member {
 
     /// Stops the timeouts of requests to this node while any of them runs long, also of those that it has sent to itself.
     fn delay_senders(&mut self, now: Time) {
-        let is_busy = self.has_long_requests() || self.has_long_answers();
+        let is_busy = self.exchange.forwarding.has_long_requests() || self.exchange.answers.has_long_answers();
         let long = &mut self.exchange.forwarding.primary.long;
         self.failover.leases.set_busy(is_busy);
         if let Some(since) = std::mem::replace(&mut long.busy_at, is_busy.then_some(now)) {
@@ -227,7 +239,7 @@ impl Member {
     /// Handles the parked requests again, in order, if keys have been unlocked or some time has passed.
     pub(in crate::member) fn resume_parked(&mut self, (now, wall_ms): (Time, u64), out: &mut Vec<Outgoing>) {
         self.delay_senders(now);
-        let (unlocks, long) = (self.unlock_count(), &mut self.exchange.forwarding.primary.long);
+        let (unlocks, long) = (self.slices.unlock_count(), &mut self.exchange.forwarding.primary.long);
         let is_due = long.passed.0 != unlocks || now >= long.passed.1 + PASS_INTERVAL;
         if long.parked.is_empty() || long.next.is_none() && !is_due {
             return;

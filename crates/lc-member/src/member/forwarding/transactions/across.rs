@@ -22,7 +22,7 @@ pub(in crate::member::forwarding) mod serving;
 use bytes::Bytes;
 use lc_db::across::stand_in;
 use lc_db::{ForwardedWrite, reply_key};
-use lc_policy::{Home, Primary, Table, Writers, slot_of};
+use lc_policy::{Home, Primary, Table, Tables, Writers, slot_of};
 
 use crate::member::Member;
 use calls::Calls;
@@ -45,22 +45,22 @@ fn state(member: &mut Member) -> &mut Across {
     &mut member.exchange.forwarding.transactions.across
 }
 
-pub(in crate::member::forwarding) fn owns(member: &Member, key: &[u8]) -> bool {
-    member.tables.shard().is_none_or(|shard| shard.owns(key))
+pub(in crate::member::forwarding) fn owns(tables: &Tables, key: &[u8]) -> bool {
+    tables.shard().is_none_or(|shard| shard.owns(key))
 }
 
 /// Whether a key's slot is about to move or its table to change, so that it gets no new lock and no decision record.
-pub(super) fn is_draining(member: &Member, key: &[u8]) -> bool {
-    member.tables.slot_moves().draining().is_some_and(|slots| slot_of(key).is_some_and(|slot| slots.contains(slot)))
-        || member.tables.draining().is_some_and(|table| table.name == member.tables.of_key(key).name)
-        || member.tables.shard().is_some() && is_home_leaving(member, key)
+pub(super) fn is_draining(tables: &Tables, key: &[u8]) -> bool {
+    tables.slot_moves().draining().is_some_and(|slots| slot_of(key).is_some_and(|slot| slots.contains(slot)))
+        || tables.draining().is_some_and(|table| table.name == tables.of_key(key).name)
+        || tables.shard().is_some() && is_home_leaving(tables, key)
 }
 
 /// Whether a key loses its home as soon as its table has arrived in the regions of a new placement.
-fn is_home_leaving(member: &Member, key: &[u8]) -> bool {
-    let table = member.tables.of_key(key);
+fn is_home_leaving(tables: &Tables, key: &[u8]) -> bool {
+    let table = tables.of_key(key);
     let target = table.target.as_ref().filter(|_| matches!(table.policy.writers, Writers::Home(Home::Segment(_))));
-    target.is_some_and(|it| matches!(member.tables.primary(key), Ok(Primary::Node(_, region)) if !it.holds(region)))
+    target.is_some_and(|it| matches!(tables.primary(key), Ok(Primary::Node(_, region)) if !it.holds(region)))
 }
 
 /// Whether this node's rows have no lock and no decision record in the slots of these keys.
@@ -88,14 +88,15 @@ fn has_none(member: &Member, table: &Table, matches: impl Fn(&[u8], bool) -> boo
 pub(super) fn choose_anchor(member: &Member, write: &ForwardedWrite) -> Option<Bytes> {
     let (tables, keys) = (&member.tables, write.keys());
     let narrowest = reply_key(tables, &keys)?;
-    let is_usable = |key: &&[u8]| owns(member, key) && reply_key(tables, &[key, narrowest]) == Some(key);
+    let is_usable = |key: &&[u8]| owns(&member.tables, key) && reply_key(tables, &[key, narrowest]) == Some(key);
     let mut candidates: Vec<&[u8]> = keys.iter().copied().filter(is_usable).collect();
     let shares = if candidates.is_empty() { tables.share_keys(tables.of_key(narrowest)) } else { Vec::new() };
     candidates.extend(shares.iter().map(Vec::as_slice));
     let best = candidates.into_iter().min_by_key(|key| match tables.primary(key) {
-        Ok(primary @ Primary::Node(node, _)) if !is_draining(member, key) => {
-            Ok((!shares.is_empty() && Ok(primary) != tables.primary(narrowest), member.rtt_to(node)))
-        }
+        Ok(primary @ Primary::Node(node, _)) if !is_draining(&member.tables, key) => Ok((
+            !shares.is_empty() && Ok(primary) != tables.primary(narrowest),
+            member.replicator.rtt(node).unwrap_or_default(),
+        )),
         _ => Err(()),
     });
     best.map(|key| stand_in(tables, key))

@@ -7,11 +7,28 @@ use lc_db::{Error, ForwardedWrite, KeyList, LockMode, View, anchors, supports_lo
 use lc_policy::KeyClass;
 
 use crate::member::Member;
+use crate::member::forwarding::Forwarding;
+
+impl Forwarding {
+    /// Whether the transaction being executed may use a key in this mode, whichever node is the key's primary.
+    pub(in crate::member::forwarding) fn is_locked_for_commit(&self, key: &[u8], mode: LockMode) -> bool {
+        let commit = self.transactions.coordinator.committing();
+        // A stored reply is beside one of the transaction's keys.
+        commit.is_some_and(|locked| {
+            locked.get(key).is_some_and(|held| *held >= mode) || !KeyClass::of(key).is_client_data()
+        })
+    }
+
+    /// Whether the write being executed is a transaction over several primaries.
+    pub(crate) fn is_committing(&self) -> bool {
+        self.transactions.coordinator.committing().is_some()
+    }
+}
 
 impl Member {
     /// A view for reading locks.
     pub(super) fn lock_view(&self) -> View<'_> {
-        View::new(&self.records, 0, 0).under(&self.tables).in_attempt(self.executing_attempt())
+        View::new(&self.records, 0, 0).under(&self.tables).in_attempt(self.exchange.forwarding.executing_attempt())
     }
 
     /// Fails if a transaction, other than the one being executed, has locked one of these keys against this use.
@@ -32,20 +49,6 @@ impl Member {
         samples.into_iter().chain(keys.slices().filter(|key| locked.contains(key))).collect()
     }
 
-    /// Whether the transaction being executed may use a key in this mode, whichever node is the key's primary.
-    pub(in crate::member::forwarding) fn is_locked_for_commit(&self, key: &[u8], mode: LockMode) -> bool {
-        let commit = self.exchange.forwarding.transactions.coordinator.committing();
-        // A stored reply is beside one of the transaction's keys.
-        commit.is_some_and(|locked| {
-            locked.get(key).is_some_and(|held| *held >= mode) || !KeyClass::of(key).is_client_data()
-        })
-    }
-
-    /// Whether the write being executed is a transaction over several primaries.
-    pub(crate) fn is_committing(&self) -> bool {
-        self.exchange.forwarding.transactions.coordinator.committing().is_some()
-    }
-
     /// Whether a write of this node's own client goes through the lock queue, although this node is its primary.
     pub(in crate::member::forwarding) fn needs_lock_queue(&self, write: &ForwardedWrite, is_in_doubt: bool) -> bool {
         // A connection gets only one try at a write that a failed primary may have executed, and a transaction could lock
@@ -56,7 +59,7 @@ impl Member {
             // a pause, also for a lock that another primary has granted.
             || self.records.may_have_locks && self.tables.level() >= Level::CONSENSUS
             // The write may have met a key of an uncommitted transaction.
-            || self.has_unguarded_writes()
+            || self.commits.has_unguarded_writes()
             || self.must_queue(write)
     }
 
@@ -71,7 +74,7 @@ impl Member {
         let keys = write.keys();
         let best = anchors(&self.tables, &keys).min_by_key(|anchor| {
             let is_remote = (anchor.node != self.settings.node, anchor.region != self.settings.region);
-            (anchor.regions, is_remote, self.rtt_to(anchor.node))
+            (anchor.regions, is_remote, self.replicator.rtt(anchor.node).unwrap_or_default())
         });
         best.map(|anchor| bytes::Bytes::copy_from_slice(anchor.key))
     }

@@ -10,17 +10,38 @@
 
 use lc_core::Level;
 use lc_db::LockRequest;
+use lc_policy::Tables;
 use lc_repl::Time;
 
-use super::queue::{Next, Waiter};
+use super::queue::{LockQueue, Next, Waiter};
 use crate::Outgoing;
 use crate::member::Member;
 
-impl Member {
-    pub(super) fn uses_wound_wait(&self) -> bool {
-        self.tables.level() >= Level::LIFECYCLE
+impl Waiter {
+    /// Whether younger lock requests must wait for a waiter. A coordinator does not lock its own keys, so it reserves
+    /// them while its attempt collects the other locks.
+    pub(super) fn reserves_keys(&self, tables: &Tables, now: Time, is_blocked: bool) -> bool {
+        let is_coordinated = self.attempt.is_some() || now < self.not_before;
+        self.awaited.is_none() && (is_blocked || is_coordinated && uses_wound_wait(tables))
     }
 
+    /// Whether a waiter times out. In an overloaded queue every transaction would reach the head just before its deadline,
+    /// and time out with some of its locks. So those that are still far from the head give up early.
+    pub(super) fn is_too_late(&self, queue: &LockQueue, now: Time) -> bool {
+        let is_far = || {
+            let mut keys = self.keys.iter();
+            keys.any(|(key, mode)| queue.has_transactions_before(self.position.0, (&key[..], *mode), AHEAD_MAX))
+        };
+        // A queue that stands still waits for a failover, and is not overloaded.
+        now >= self.deadline
+            || now + FINAL_PHASE >= self.deadline
+                && self.takes_locks()
+                && queue.has_moved_within(now, FINAL_PHASE / 2)
+                && is_far()
+    }
+}
+
+impl Member {
     pub(super) fn next_of_lock_request(&self, waiter: &Waiter, request: &LockRequest) -> Next {
         let (queue, view) = (&self.exchange.forwarding.transactions.queue, self.lock_view());
         let (attempt, arrival, mut next) = (request.holder.attempt, waiter.position.0, Next::Execute);
@@ -30,13 +51,13 @@ impl Member {
                 continue;
             }
             // If it waited, its attempt's other locks could keep the slots from moving.
-            if super::across::is_draining(self, key) {
+            if super::across::is_draining(&self.tables, key) {
                 return Next::Abort;
             }
             let holders = lock.filter(|lock| !lock.admits(*mode, attempt)).map(|lock| lock.holders).unwrap_or_default();
             let has_older =
                 queue.is_wanted_before(arrival, key, *mode) || holders.iter().any(|holder| holder.arrival < arrival);
-            if has_older && !request.is_sole && !self.uses_wound_wait() {
+            if has_older && !request.is_sole && !uses_wound_wait(&self.tables) {
                 return Next::Abort;
             }
             if has_older || !holders.is_empty() {
@@ -46,17 +67,10 @@ impl Member {
         next
     }
 
-    /// Whether younger lock requests must wait for a waiter. A coordinator does not lock its own keys, so it reserves
-    /// them while its attempt collects the other locks.
-    pub(super) fn reserves_keys(&self, now: Time, waiter: &Waiter, is_blocked: bool) -> bool {
-        let is_coordinated = waiter.attempt.is_some() || now < waiter.not_before;
-        waiter.awaited.is_none() && (is_blocked || is_coordinated && self.uses_wound_wait())
-    }
-
     /// Wounds the younger holders of the locks that block a waiter. A waiter without locks does so too, because lock
     /// requests wait for it.
     pub(super) fn wound_younger_holders(&mut self, now: Time, waiter: &Waiter, out: &mut Vec<Outgoing>) {
-        if !self.uses_wound_wait() {
+        if !uses_wound_wait(&self.tables) {
             return;
         }
         let mut has_news = false;
@@ -70,24 +84,12 @@ impl Member {
             self.query_coordinators(now, out);
         }
     }
-
-    /// Whether a waiter times out. In an overloaded queue every transaction would reach the head just before its deadline,
-    /// and time out with some of its locks. So those that are still far from the head give up early.
-    pub(super) fn is_too_late(&self, now: Time, waiter: &Waiter) -> bool {
-        let queue = &self.exchange.forwarding.transactions.queue;
-        let is_far = || {
-            let mut keys = waiter.keys.iter();
-            keys.any(|(key, mode)| queue.has_transactions_before(waiter.position.0, (&key[..], *mode), AHEAD_MAX))
-        };
-        // A queue that stands still waits for a failover, and is not overloaded.
-        now >= waiter.deadline
-            || now + FINAL_PHASE >= waiter.deadline
-                && waiter.takes_locks()
-                && queue.has_moved_within(now, FINAL_PHASE / 2)
-                && is_far()
-    }
 }
 
 /// Enough for the holder, [`AHEAD_MAX`] waiters and the transaction itself, at 500 ms each.
 const FINAL_PHASE: Time = Time::from_secs(2);
 const AHEAD_MAX: usize = 2;
+
+pub(super) fn uses_wound_wait(tables: &Tables) -> bool {
+    tables.level() >= Level::LIFECYCLE
+}

@@ -9,14 +9,17 @@ use lc_core::{Dot, NodeId, VersionVector};
 use lc_crdt::RowError;
 use lc_db::across::Foreign;
 use lc_db::{AttemptId, Error, ForwardedWrite, LockHolder, LockMode, LockRequest, Reply, supports_locks};
-use lc_policy::{Ack, Primary, Writers};
+use lc_policy::{Ack, Primary, Tables, Writers};
 use lc_repl::Time;
 
 use super::Transactions;
 use super::across::attempt::ForeignLocks;
 use super::across::{is_draining, owns};
+use super::conflicts::uses_wound_wait;
 use super::queue::{Keys, Next, Position, Waiter};
 use crate::member::commit::CommitState;
+use crate::member::forwarding::Forwarding;
+use crate::member::reads::requests::Requests;
 use crate::member::{Member, Settled, Ticket};
 use crate::wire::Forwarding as Message;
 use crate::{Label, Outgoing};
@@ -81,6 +84,10 @@ impl Coordinator {
     pub(super) fn committing(&self) -> Option<&Keys> {
         self.committing.as_ref().map(|(_, locked)| locked)
     }
+
+    pub(super) fn has_uncollected_grants(&self, requests: &Requests) -> bool {
+        requests.has_settled(|ticket| self.requests.contains_key(&ticket))
+    }
 }
 
 impl Transactions {
@@ -91,19 +98,32 @@ impl Transactions {
 }
 
 /// Whether the anchor of a transaction across shards cannot have decision records here any more.
-fn has_lost_anchor(member: &Member, write: &ForwardedWrite) -> bool {
+fn has_lost_anchor(tables: &Tables, write: &ForwardedWrite) -> bool {
     let is_lost = |anchor: &[u8]| {
-        !owns(member, anchor) || is_draining(member, anchor) || member.tables.primary(anchor) == Ok(Primary::Anybody)
+        !owns(tables, anchor) || is_draining(tables, anchor) || tables.primary(anchor) == Ok(Primary::Anybody)
     };
     write.spans_shards() && write.anchor.as_deref().is_none_or(is_lost)
 }
 
-impl Member {
+impl Attempt {
+    /// The nodes that were asked for locks, and their successors.
+    fn all_participants(&self, tables: &Tables) -> BTreeSet<NodeId> {
+        let primaries = self.locked.keys().filter_map(|key| match tables.primary(key) {
+            Ok(Primary::Node(node, _)) => Some(node),
+            _ => None,
+        });
+        primaries.chain(self.participants.iter().copied()).collect()
+    }
+}
+
+impl Forwarding {
     /// The attempt that is being executed.
     pub(in crate::member::forwarding) fn executing_attempt(&self) -> Option<&AttemptId> {
-        self.exchange.forwarding.transactions.coordinator.committing.as_ref().map(|(attempt, _)| attempt)
+        self.transactions.coordinator.committing.as_ref().map(|(attempt, _)| attempt)
     }
+}
 
+impl Member {
     fn coordinator(&mut self) -> &mut Coordinator {
         &mut self.exchange.forwarding.transactions.coordinator
     }
@@ -129,7 +149,7 @@ impl Member {
 
     /// Under wait-die an attempt starts only when its local keys are free, because it would be aborted otherwise.
     fn may_start(&self, now: Time, waiter: &Waiter) -> Next {
-        if has_lost_anchor(self, &waiter.request.write) {
+        if has_lost_anchor(&self.tables, &waiter.request.write) {
             return Next::Refuse;
         }
         let mut next = if now < waiter.not_before { Next::Wait } else { Next::Execute };
@@ -141,7 +161,7 @@ impl Member {
                     return Next::Refuse;
                 }
                 Ok(Primary::Changing) => return Next::Wait,
-                Ok(Primary::Node(node, _)) if node == self.settings.node && !self.uses_wound_wait() => {
+                Ok(Primary::Node(node, _)) if node == self.settings.node && !uses_wound_wait(&self.tables) => {
                     if self.check_unlocked(&[key], *mode).is_err() {
                         next = Next::Blocked;
                     }
@@ -157,7 +177,7 @@ impl Member {
         let anchor = tables.of_key(waiter.request.write.anchor.as_deref().unwrap_or_default());
         let mut groups: BTreeMap<NodeId, Vec<(Bytes, LockMode)>> = BTreeMap::new();
         let spans_shards = waiter.request.write.spans_shards();
-        for (key, mode) in waiter.keys.iter().filter(|(key, _)| !spans_shards || owns(self, key)) {
+        for (key, mode) in waiter.keys.iter().filter(|(key, _)| !spans_shards || owns(&self.tables, key)) {
             // Another table of this node can fail over before the anchor's, so its successor needs a lock as well.
             if let Ok(Primary::Node(node, _)) = tables.primary(key)
                 && (node != self.settings.node || tables.of_key(key).name != anchor.name)
@@ -198,12 +218,6 @@ impl Member {
         }
         self.coordinator().running.insert(id);
         waiter.attempt = Some(attempt);
-    }
-
-    pub(super) fn has_uncollected_grants(&self) -> bool {
-        self.exchange
-            .requests
-            .has_settled(|ticket| self.exchange.forwarding.transactions.coordinator.requests.contains_key(&ticket))
     }
 
     /// Takes the answers to lock requests, and wakes the transactions whose lock entries have been committed.
@@ -251,9 +265,9 @@ impl Member {
         }
         let mut is_asking = !attempt.unanswered.is_empty();
         if let Some(foreign) = &attempt.foreign {
-            let has_moved = |key: &Bytes| owns(self, key) == foreign.keys.contains_key(key);
+            let has_moved = |key: &Bytes| owns(&self.tables, key) == foreign.keys.contains_key(key);
             if foreign.failure.is_some()
-                || has_lost_anchor(self, &waiter.request.write)
+                || has_lost_anchor(&self.tables, &waiter.request.write)
                 || waiter.keys.keys().any(has_moved)
             {
                 return foreign.failure.clone().flatten().map_or(Next::Abort, Next::Fail);
@@ -280,7 +294,7 @@ impl Member {
     fn may_use_own_keys(&self, waiter: &Waiter, attempt: &Attempt) -> Next {
         let (queue, view) = (&self.exchange.forwarding.transactions.queue, self.lock_view());
         let mut next = Next::Execute;
-        for (key, mode) in waiter.keys.iter().filter(|(key, _)| attempt.foreign.is_none() || owns(self, key)) {
+        for (key, mode) in waiter.keys.iter().filter(|(key, _)| attempt.foreign.is_none() || owns(&self.tables, key)) {
             match self.tables.primary(key) {
                 Ok(Primary::Node(..)) if attempt.locked.contains_key(key) => continue,
                 Ok(Primary::Node(node, _)) if node == self.settings.node => {}
@@ -294,7 +308,7 @@ impl Member {
             }
             let Ok(lock) = view.lock_on(key) else { return Next::Abort };
             let Some(lock) = lock.filter(|lock| lock.blocks(*mode, None)) else { continue };
-            if !self.uses_wound_wait() && lock.holders.iter().any(|holder| holder.arrival < waiter.position.0) {
+            if !uses_wound_wait(&self.tables) && lock.holders.iter().any(|holder| holder.arrival < waiter.position.0) {
                 return Next::Abort;
             }
             next = Next::Blocked;
@@ -311,7 +325,7 @@ impl Member {
             || self.tables.placement_version() >= attempt.failover_version
                 && self.has_rolled_back()
                 && self.state_transfer.is_even()
-                && keys.iter().all(|key| is_held(key) && !self.awaits_record(key))
+                && keys.iter().all(|key| is_held(key) && !self.records.awaits_record(&self.settings, key))
     }
 
     /// Executes a transaction whose attempt has all its locks.
@@ -326,7 +340,7 @@ impl Member {
         self.with_locks_of(&mut attempt, |member| {
             member.execute_request((now, wall_ms), waiter.origin.clone(), &waiter.request, out);
         });
-        if self.is_long_request(&waiter.origin) {
+        if self.exchange.forwarding.primary.is_long_request(&waiter.origin) {
             self.coordinator().long.insert(attempt.id, (waiter, attempt));
         } else {
             self.finish_attempt(now, (waiter, attempt), self.last_dot() != before, out);
@@ -391,11 +405,11 @@ impl Member {
             }
             foreign.finish(self, has_written);
         }
-        match self.is_parked_request(&waiter.origin) {
+        match self.exchange.forwarding.primary.is_parked_request(&waiter.origin) {
             true => self.counts().retries += 1,
             false => self.counts().executed += 1,
         }
-        let (last, to) = (self.last_dot(), self.participants_of(&attempt));
+        let (last, to) = (self.last_dot(), attempt.all_participants(&self.tables));
         let anchor = waiter.request.write.anchor.as_deref().unwrap_or_default();
         // A read may have seen writes that the holders of read leases do not show yet.
         let awaits_commit = has_written
@@ -419,17 +433,8 @@ impl Member {
             self.exchange.forwarding.forget(*ticket);
         }
         attempt.foreign.iter().for_each(|foreign| foreign.abort(self, now));
-        let to = self.participants_of(&attempt);
+        let to = attempt.all_participants(&self.tables);
         self.end_attempt(now, Release { attempt: attempt.id, to, covers: VersionVector::new() }, out);
-    }
-
-    /// The nodes that were asked for locks, and their successors.
-    fn participants_of(&self, attempt: &Attempt) -> BTreeSet<NodeId> {
-        let primaries = attempt.locked.keys().filter_map(|key| match self.tables.primary(key) {
-            Ok(Primary::Node(node, _)) => Some(node),
-            _ => None,
-        });
-        primaries.chain(attempt.participants.iter().copied()).collect()
     }
 
     /// A participant asks whether it still has to keep an attempt's locks. It gets no answer while it has to.
@@ -484,7 +489,7 @@ impl Member {
         let failover_version = self.tables.placement_version();
         let message = Message::LockRelease { process, number, covers, failover_version, is_pending };
         for (route, _) in to.iter().filter_map(|node| self.route_to(now, *node, &Label::Metadata)) {
-            self.send_message(route, &message, out);
+            route.send_message(&self.settings, &self.tables, &message, out);
         }
     }
 

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use lc_core::{Dot, VersionVector};
 use lc_db::across::Step;
 use lc_db::{AttemptId, LockHolder, LockRequest, Reply};
-use lc_policy::{Table, Writers};
-use lc_repl::Time;
+use lc_policy::{Table, Tables, Writers};
+use lc_repl::{Replicator, Time};
 
 use super::across::calls::{self, Purpose};
 use super::across::{decisions, owns};
@@ -16,6 +16,7 @@ use crate::member::Member;
 use crate::member::commit::CommitState;
 use crate::member::forwarding::pacing::pass_interval;
 use crate::member::forwarding::primary_lookup::Executor;
+use crate::member::slices::batches::Received;
 use crate::wire::Forwarding as Message;
 use crate::{Label, Outgoing, Write};
 
@@ -95,6 +96,25 @@ impl Participant {
         let new = || Holder { holder: holder.clone(), keys: BTreeSet::new(), next_query, since, is_wounded: false };
         self.holders.entry(holder.attempt).or_insert_with(new).keys.insert((key.clone(), table.locks_key().into()));
     }
+
+    /// Remembers the locks that are about to be granted.
+    pub(super) fn track_locks(
+        &mut self,
+        tables: &Tables,
+        replicator: &Replicator<Received>,
+        now: Time,
+        request: &LockRequest,
+    ) {
+        let rtt = if request.holder.foreign.is_some() {
+            FOREIGN_RTT
+        } else {
+            replicator.rtt(request.holder.attempt.node).unwrap_or_default()
+        };
+        let next_query = now + rtt * 2 + QUERY_INTERVAL;
+        for (key, _) in &request.keys {
+            self.track(&request.holder, (key, tables.of_key(key)), (now, next_query));
+        }
+    }
 }
 
 impl Member {
@@ -102,19 +122,12 @@ impl Member {
         &mut self.exchange.forwarding.transactions.participant
     }
 
-    /// Remembers the locks that are about to be granted.
-    pub(super) fn track_locks(&mut self, now: Time, request: &LockRequest) {
-        let rtt = if request.holder.foreign.is_some() { FOREIGN_RTT } else { self.rtt_to(request.holder.attempt.node) };
-        let next_query = now + rtt * 2 + QUERY_INTERVAL;
-        for (key, _) in &request.keys {
-            let participant = &mut self.exchange.forwarding.transactions.participant;
-            participant.track(&request.holder, (key, self.tables.of_key(key)), (now, next_query));
-        }
-    }
-
     /// Finds the locks that an earlier primary or an earlier process has granted.
     pub(super) fn find_inherited_locks(&mut self, now: Time) {
-        if !self.records.may_have_locks || now < self.participant().next_search || self.are_pinned_rows_cold() {
+        if !self.records.may_have_locks
+            || now < self.participant().next_search
+            || self.records.are_pinned_rows_cold(&self.tables)
+        {
             return;
         }
         let (tables, mut has_locks, mut found) = (self.tables.clone(), false, 0);
@@ -157,8 +170,9 @@ impl Member {
             }
             self.exchange.forwarding.routes.want(now, node);
             if let Some((route, _)) = self.route_to(now, node, &Label::Metadata) {
-                self.send_message(
-                    route,
+                route.send_message(
+                    &self.settings,
+                    &self.tables,
                     &Message::LockQuery { process, number, anchor: holder.anchor, is_wounded },
                     out,
                 );
@@ -238,7 +252,7 @@ impl Member {
 
 /// Tracks a lock that is in the rows. A split leaves each lock in both halves, and only the key's owner needs it.
 fn inherit(member: &mut Member, now: Time, holder: &LockHolder, (key, table): (&Bytes, &Table)) {
-    if holder.foreign.is_none() || owns(member, key) {
+    if holder.foreign.is_none() || owns(&member.tables, key) {
         return member.participant().track(holder, (key, table), (now, now));
     }
     let write = Write::immediate(member.exchange.forwarding.transactions.wall_ms(now), 0);
@@ -251,7 +265,7 @@ fn query_shard(member: &mut Member, now: Time, attempt: AttemptId) {
     let Some(mut held) = member.participant().holders.remove(&attempt) else { return };
     held.keys.retain(|(key, _)| {
         let is_held = matches!(member.lock_view().lock_on(key), Ok(Some(lock)) if lock.is_held_by(attempt));
-        is_held && owns(member, key) && matches!(member.executor_of(&[key]), Ok(Executor::Here))
+        is_held && owns(&member.tables, key) && matches!(member.executor_of(&[key]), Ok(Executor::Here))
     });
     let keys: Vec<Bytes> = held.keys.iter().map(|(key, _)| key.clone()).collect();
     if !keys.is_empty() {

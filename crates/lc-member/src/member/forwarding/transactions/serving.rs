@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 use lc_db::{Arrival, Error, ForwardedWrite, LockMode, Reply};
-use lc_policy::Shard;
+use lc_policy::{Shard, Tables};
 use lc_repl::Time;
 
 use super::queue::{Keys, Next, Waiter};
@@ -12,7 +12,7 @@ use crate::Outgoing;
 use crate::member::Member;
 use crate::member::commit::{AwaitedWrites, UNCOMMITTED};
 use crate::member::forwarding::primary::{Executed, Origin};
-use crate::member::forwarding::primary_lookup::Executor;
+use crate::member::forwarding::primary_lookup::{Executor, is_paused_for};
 use crate::member::forwarding::sender::{COORDINATED_KEYS_MAX, FAILOVER_TIME, request_bytes};
 use crate::wire::WriteRequest;
 
@@ -70,11 +70,18 @@ impl Member {
         let mut keys = self.awaited_keys(&request.write);
         keys.extend(undeclared.into_iter().map(|key| (key, LockMode::Exclusive)));
         if !self.exchange.forwarding.transactions.queue.has_space_for(bytes) {
-            return self.refuse(&origin, request, "too many commands are waiting for locks", out);
+            return self.exchange.forwarding.primary.refuse(
+                &self.settings,
+                &self.tables,
+                &origin,
+                request,
+                "too many commands are waiting for locks",
+                out,
+            );
         }
         // A write can meet further uncommitted writes each time it runs, and its waits add up.
         let waited = Time::from_millis(if awaited.is_some() { request.asked_ms } else { 0 });
-        let deadline = now + self.queue_timeout(&keys).saturating_sub(waited);
+        let deadline = now + queue_timeout(&self.tables, &keys).saturating_sub(waited);
         let serial = self.exchange.forwarding.transactions.queue.next_serial();
         // Node ids repeat between shards, and two requests of the same age could wait for each other.
         let serial =
@@ -101,23 +108,14 @@ impl Member {
         queue.wake(position);
     }
 
-    fn queue_timeout(&self, keys: &Keys) -> Time {
-        let of_key = |key: &[u8]| {
-            let policy = &self.tables.of_key(key).policy;
-            // The coordinator of a lock's holder may have failed.
-            Time::from_millis(policy.ack_timeout_ms)
-                + if policy.failover.is_auto() { FAILOVER_TIME } else { Time::ZERO }
-        };
-        keys.keys().map(|key| of_key(key)).max().unwrap_or_else(|| of_key(b""))
-    }
-
     /// Advances the woken waiters, oldest first.
     pub(super) fn serve_lock_queue(&mut self, (now, wall_ms): (Time, u64), out: &mut Vec<Outgoing>) {
         while let Some((mut waiter, had_reserved)) = self.exchange.forwarding.transactions.queue.take_woken() {
             let next = self.next_of(now, &mut waiter, out);
             let is_blocked = matches!(next, Next::Blocked);
-            let stays = matches!(next, Next::Wait | Next::Blocked) && !self.is_too_late(now, &waiter);
-            let reserves = stays && self.reserves_keys(now, &waiter, is_blocked);
+            let stays = matches!(next, Next::Wait | Next::Blocked)
+                && !waiter.is_too_late(&self.exchange.forwarding.transactions.queue, now);
+            let reserves = stays && waiter.reserves_keys(&self.tables, now, is_blocked);
             if is_blocked {
                 waiter.blocked_since.get_or_insert(now);
             }
@@ -148,7 +146,7 @@ impl Member {
         let write = &waiter.request.write;
         // The sender waits out a pause, and does not count it towards the timeout.
         if !matches!(self.executor_of(&write.routing_keys(&self.tables)), Ok(Executor::Here))
-            || self.is_paused_for(write)
+            || is_paused_for(&self.tables, write)
         {
             return Next::Refuse;
         }
@@ -169,14 +167,25 @@ impl Member {
     /// Executes or refuses a waiter. One that is still waiting has timed out.
     fn dequeue(&mut self, (now, wall_ms): (Time, u64), mut waiter: Waiter, next: Next, out: &mut Vec<Outgoing>) {
         if let Some(since) = waiter.blocked_since {
-            self.count_lock_wait(&waiter.request.write.sample_keys(&self.tables), now.saturating_sub(since));
+            self.exchange.forwarding.transactions.count_lock_wait(
+                &self.tables,
+                &waiter.request.write.sample_keys(&self.tables),
+                now.saturating_sub(since),
+            );
         }
         if matches!(next, Next::Execute) {
             waiter.request.asked_ms += now.saturating_sub(waiter.since).as_millis() as u64;
             match waiter.attempt.take() {
                 Some(attempt) => self.commit((now, wall_ms), waiter, attempt, out),
                 None => {
-                    waiter.request.write.lock.iter().for_each(|lock| self.track_locks(now, lock));
+                    waiter.request.write.lock.iter().for_each(|lock| {
+                        self.exchange.forwarding.transactions.participant.track_locks(
+                            &self.tables,
+                            &self.replicator,
+                            now,
+                            lock,
+                        )
+                    });
                     self.execute_request((now, wall_ms), waiter.origin, &waiter.request, out);
                 }
             }
@@ -200,7 +209,16 @@ impl Member {
                     ),
                 }))
             }
-            _ => return self.refuse(&waiter.origin, &waiter.request, "the command did not get its locks", out),
+            _ => {
+                return self.exchange.forwarding.primary.refuse(
+                    &self.settings,
+                    &self.tables,
+                    &waiter.origin,
+                    &waiter.request,
+                    "the command did not get its locks",
+                    out,
+                );
+            }
         };
         self.exchange.forwarding.primary.finish(waiter.origin, Executed::without_write(reply));
         self.send_outcomes(out);
@@ -209,3 +227,12 @@ impl Member {
 
 /// The memory of a waiter beside its commands.
 const WAITER_BYTES: usize = 1024;
+
+fn queue_timeout(tables: &Tables, keys: &Keys) -> Time {
+    let of_key = |key: &[u8]| {
+        let policy = &tables.of_key(key).policy;
+        // The coordinator of a lock's holder may have failed.
+        Time::from_millis(policy.ack_timeout_ms) + if policy.failover.is_auto() { FAILOVER_TIME } else { Time::ZERO }
+    };
+    keys.keys().map(|key| of_key(key)).max().unwrap_or_else(|| of_key(b""))
+}

@@ -4,7 +4,7 @@ use lc_db::{Error, Reply, Txn};
 use lc_journal::Position;
 use lc_repl::Time;
 
-use super::{Deferred, ReadState, Waiting};
+use super::{Answers, Deferred, ReadState, Waiting};
 use crate::member::Member;
 use crate::member::slices::jobs::Task;
 use crate::member::slices::long_write::LongWrite;
@@ -46,17 +46,21 @@ impl Task for LongAnswer {
         match answer.filter(|_| placement == member.tables.placement_version()) {
             None => member.exchange.answers.deferred.push_back(question),
             Some(answer) if dependency.is_empty() && position <= member.durable() => out.push(answer),
-            Some(answer) => member.send_later(dependency, Waiting { position, answer, question: Some(question) }),
+            Some(answer) => {
+                member.exchange.answers.send_later(dependency, Waiting { position, answer, question: Some(question) })
+            }
         }
     }
 }
 
-impl Member {
+impl Answers {
     /// Whether reads of other regions run on snapshots.
     pub(crate) fn has_long_answers(&self) -> bool {
-        self.exchange.answers.long > 0
+        self.long > 0
     }
+}
 
+impl Member {
     /// Starts a job that answers a long read. If no snapshot can be taken now, the peer turns to another region.
     pub(super) fn answer_on_snapshot(&mut self, question: Deferred, state: ReadState, out: &mut Vec<Outgoing>) {
         let Deferred { to, id, ask: Ask::Read { ref work, .. }, since_wall_ms, .. } = question else { return };

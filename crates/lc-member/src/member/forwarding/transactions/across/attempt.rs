@@ -32,7 +32,7 @@ impl ForeignLocks {
         let foreign = write.anchor.clone().map(|anchor| ForeignHolder { anchor, grant: Hlc(0) });
         let holder = LockHolder { foreign, ..holder.clone() };
         let mut keys = waiter.keys.clone();
-        keys.retain(|key, _| !owns(member, key));
+        keys.retain(|key, _| !owns(&member.tables, key));
         let watches: BTreeMap<_, _> = write.watched_across().iter().map(|it| (&it.key, it)).collect();
         let unanswered = keys.iter().map(|(key, &mode)| {
             let (watched, id) = (watches.get(key).copied().cloned(), write.id.clone());

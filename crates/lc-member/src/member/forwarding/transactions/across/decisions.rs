@@ -7,7 +7,7 @@ use bytes::Bytes;
 use lc_db::across::{Reached, Step};
 use lc_db::{AttemptId, Reply, Txn};
 use lc_journal::Position;
-use lc_policy::{Ack, Table};
+use lc_policy::{Ack, Table, Tables};
 use lc_repl::Time;
 
 use super::attempt::release;
@@ -69,7 +69,7 @@ pub(in crate::member::forwarding::transactions) fn search(member: &mut Member, t
     let count = decisions.len();
     for decision in decisions {
         let is_restored = decision.changes.hlc.ms() < member.tables.homes().restored_ms;
-        if is_primary(member, &decision.anchor) || is_restored && lacks_home(member, &decision.anchor) {
+        if is_primary(member, &decision.anchor) || is_restored && lacks_home(&member.tables, &decision.anchor) {
             track(member, (decision.attempt, decision.key), &decision.anchor, false);
         }
     }
@@ -80,8 +80,8 @@ fn is_primary(member: &Member, anchor: &[u8]) -> bool {
     matches!(member.executor_of(&[anchor]), Ok(Executor::Here))
 }
 
-fn lacks_home(member: &Member, anchor: &[u8]) -> bool {
-    member.tables.primary(anchor).is_err_and(|why| why.awaited.is_none())
+fn lacks_home(tables: &Tables, anchor: &[u8]) -> bool {
+    tables.primary(anchor).is_err_and(|why| why.awaited.is_none())
 }
 
 /// Sends the releases and the records whose writes have been committed.
@@ -112,7 +112,7 @@ pub(in crate::member::forwarding::transactions) fn advance(member: &mut Member, 
 
 fn deliver(member: &mut Member, now: Time, (locks_key, id): (&[u8], &Id)) -> Option<()> {
     let (decision, dot) = member.lock_view().decision(locks_key, id.0, &id.1).ok()??;
-    if !owns(member, &decision.anchor) {
+    if !owns(&member.tables, &decision.anchor) {
         // A split has left the record in both halves.
         state(member).decisions.delivered.push(id.clone());
         return Some(());
@@ -139,7 +139,7 @@ pub(super) fn on_answer(member: &mut Member, attempt: AttemptId, answer: Answer)
 pub(in crate::member::forwarding::transactions) fn tick(member: &mut Member, wall_ms: u64) {
     let mut decisions = std::mem::take(&mut state(member).decisions);
     decisions.open.retain(|_, (anchor, call)| {
-        call.filter(|_| !is_primary(member, anchor) && !lacks_home(member, anchor))
+        call.filter(|_| !is_primary(member, anchor) && !lacks_home(&member.tables, anchor))
             .map(|ticket| calls::cancel(member, ticket))
             .is_none()
     });

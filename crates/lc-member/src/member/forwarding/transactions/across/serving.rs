@@ -37,9 +37,9 @@ pub(in crate::member::forwarding) fn begin(member: &mut Member, wall_ms: u64, st
 }
 
 pub(in crate::member::forwarding) fn facts(member: &Member, step: &Step) -> Facts {
-    let coordinator = &member.exchange.forwarding.transactions.coordinator;
+    let (coordinator, erasing) = (&member.exchange.forwarding.transactions.coordinator, &member.erasing);
     let is_running = matches!(step, Step::Query { holder, .. } if coordinator.is_running(holder.attempt));
-    Facts { is_running, is_erasing: !member.erasing.is_empty() && member.erasing.covers(step.key()) }
+    Facts { is_running, is_erasing: !erasing.is_empty() && erasing.covers(step.key()) }
 }
 
 /// Wakes the waiters of a key that the step has unlocked.
@@ -53,7 +53,7 @@ pub(in crate::member::forwarding) fn end(member: &mut Member, now: Time, step: &
 
 /// The entries that include the effect of an earlier copy of a step.
 pub(in crate::member::forwarding) fn last_entries(member: &Member, step: &Step) -> VersionVector {
-    let mut entries = member.last_writes_of(&member.new_touched().with(&member.tables, &[step.key()]));
+    let mut entries = member.last_writes_of(&member.commits.new_touched().with(&member.tables, &[step.key()]));
     entries.raise(member.me, member.last_dot().seq);
     entries
 }
@@ -63,7 +63,9 @@ pub(in crate::member::forwarding) fn last_entries(member: &Member, step: &Step) 
 pub(super) fn reply_without_home(member: &Member, step: &Step) -> Option<Reply> {
     let rows = member.tables.of_key(step.key()).is_held_in(&member.settings.region).then(|| member.lock_view());
     step.reply_without_home(&member.tables, rows.as_ref()).filter(|_| {
-        member.health.executes_writes().is_ok() && member.readable().is_ok() && member.as_remote().is_none()
+        member.health.executes_writes().is_ok()
+            && member.readable().is_ok()
+            && member.settings.as_remote(&member.tables).is_none()
     })
 }
 

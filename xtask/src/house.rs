@@ -1,7 +1,9 @@
-//! Style rules that Clippy does not check: function length, names, crate docs, retired words and the size of `Member` and `Node`.
+//! Style rules that Clippy does not check: function length, names, crate docs, retired words, the size of `Member` and
+//! `Node`, and the layers of `lc-sql`.
 
 mod functions;
 mod growth;
+mod layers;
 mod masked;
 pub mod retired;
 
@@ -39,6 +41,7 @@ pub fn check() -> Result<usize, Vec<Finding>> {
         if name.ends_with(".rs") {
             let code = masked::code_only(&text);
             findings.extend(judge(&name, &text, &code));
+            findings.extend(layers::findings(&name, &code));
             counts.add(&name, &code);
         }
     }

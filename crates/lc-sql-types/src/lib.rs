@@ -68,4 +68,4 @@ pub use time::interval::Interval;
 pub use time::zone::Zone;
 pub use types::hstore::{hstore_assign, hstore_get};
 pub use types::{FIRST_USER_OID, Type, TypeKind};
-pub use value::{Fields, Record, VALUE_BYTES_MAX, Value};
+pub use value::{Fields, Record, VALUE_BYTES_MAX, Value, identical};

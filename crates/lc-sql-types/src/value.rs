@@ -320,3 +320,14 @@ impl<T: Into<Value>> From<Option<T>> for Value {
         content.map_or(Value::Null, Into::into)
     }
 }
+
+/// True if no function can tell the values apart. In contrast, `==` holds for `1.0` and `1.00`.
+pub fn identical(a: &Value, b: &Value) -> bool {
+    match (a, b) {
+        (Value::Array(a), Value::Array(b)) if Arc::ptr_eq(a, b) => true,
+        (Value::Jsonb(a), Value::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
+        (Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Bytes(_), _) => a == b,
+        (Value::Uuid(_) | Value::Date(_) | Value::Time(_) | Value::Timestamp(_), _) => a == b,
+        _ => a == b && format!("{a:?}") == format!("{b:?}"),
+    }
+}

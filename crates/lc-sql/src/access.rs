@@ -14,7 +14,7 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Result, error};
 
 use crate::context::Context;
-use crate::schema::{ColumnDefault, ColumnId, Function, Header, Object, Oid, Schema, Table};
+use crate::schema::{ColumnDefault, ColumnId, Function, Header, Object, Oid, Schema, Table, is_temporary};
 use crate::session::State;
 
 /// The role whose members may do everything in the current database.
@@ -129,7 +129,7 @@ pub(crate) fn of_column(cx: &Context, role: Option<&str>, oid: Oid, column: Colu
 
 /// Fails unless the user may call a function. The ACL stores `EXECUTE` as `USAGE`.
 pub(crate) fn require_execute(cx: &Context, function: &Function) -> Result<()> {
-    let is_temporary = crate::ddl::is_temporary(&cx.schema, function.namespace);
+    let is_temporary = is_temporary(&cx.schema, function.namespace);
     if function.is_public && (is_temporary || holds(cx, function.namespace, Privileges::USAGE))
         || holds(cx, function.oid, Privileges::USAGE)
     {

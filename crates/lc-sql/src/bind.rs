@@ -1,4 +1,25 @@
 //! The binder: resolves the names and types of a statement, and builds its tree of operators in the order of the text.
+//!
+//! This example continues in [`plan`](crate::plan), [`exec`](crate::exec) and [`table`](crate::table):
+//!
+//! ```sql
+//! CREATE TABLE stock (id int PRIMARY KEY, amount int CHECK (amount >= 0));
+//! UPDATE stock SET amount = amount - (1 + 1) WHERE id = 7;
+//! ```
+//!
+//! [`Binder::statement`] gets the syntax tree of the `UPDATE`, and calls `update` in `modify.rs`:
+//!
+//! 1. `open_target` finds `stock` in the schema, and notes that the statement needs its `UPDATE` privilege. Each column
+//!    gets a *slot*, a numbered variable of the execution: `#0` is `id`, `#1` is `amount`, and `#2` is the row's id.
+//! 2. `matching_rows` makes a scan, and binds the `WHERE` clause. `id` becomes `#0`, and `=` the operator for two `int`.
+//! 3. `assignments` binds the new value, and converts it to the column's type.
+//!
+//! The result has no names left, and would read the whole table:
+//!
+//! ```text
+//! Modify stock    amount := #1 - (1 + 1)
+//!   Scan stock    sets #0 to #2    filter: #0 = 7
+//! ```
 
 mod call;
 mod coerce;

@@ -9,8 +9,7 @@ use lc_sql_types::{Function, Resolved, Result, Signature, Type, bail, error, fun
 use crate::context::Context;
 use crate::plan::node::WindowFunction;
 use crate::routine::Routine;
-use crate::schema::{self, Oid};
-use crate::system::PG_CATALOG;
+use crate::schema::{self, Oid, PG_CATALOG};
 
 const ARGUMENTS_MAX: usize = 100;
 

@@ -11,8 +11,7 @@ use lc_sql_types::{Result, bail};
 pub(crate) use from::CopyIn;
 pub(crate) use to::CopyOut;
 
-use crate::ddl::find_column;
-use crate::schema::Table;
+use crate::schema::{Table, find_column};
 
 /// The first bytes of the binary format. Flags and the length of an extension follow, with 4 bytes each.
 const SIGNATURE: &[u8; 11] = b"PGCOPY\n\xff\r\n\0";

@@ -45,13 +45,11 @@ pub(crate) mod zone;
 use lc_sql_syntax::ast::{AlterAction, Ddl, ObjectKind};
 use lc_sql_types::{Error, Result, SqlState, bail};
 
-pub(crate) use lookup::{find_column, find_relation, lock_tables, vacuum};
-pub(crate) use names::clip;
-pub(crate) use namespace::{drop_at_commit, drop_temporary, is_temporary};
+pub(crate) use lookup::{find_relation, lock_tables, vacuum};
+pub(crate) use namespace::{drop_at_commit, drop_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 pub(crate) use reindex::repair_index;
 pub(crate) use routine::{find_changeable as find_routine, set_public};
-pub(crate) use view::with_sources;
 
 use crate::access::{self, Use};
 use crate::context::Context;

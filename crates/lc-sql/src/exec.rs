@@ -2,6 +2,21 @@
 //!
 //! The tree is shared and never changes. The state of an execution is a tree of [`Cursor`]s of the same shape and the
 //! [`Variables`]. Neither borrows anything, so a portal can keep them between messages.
+//!
+//! Each call of [`Cursor::next`] sets the slots of one row, and returns whether there was one. The `UPDATE` from
+//! [`plan`](crate::plan) runs like this on the row `(7, 10)`:
+//!
+//! ```text
+//! Modify.next
+//!   Scan.next    finds the key 7 in the index, and reads its row: #0 = 7, #1 = 10, #2 = its id -> true
+//!   computes the new row (7, 8), locks the old one, and passes both to the table's writer      -> true
+//! Modify.next
+//!   Scan.next    finds no further entry                                                        -> false
+//!                                                                                              -> false
+//! ```
+//!
+//! The client gets `UPDATE 1`. The scan reads the statement's snapshot. If the lock reveals that another transaction has
+//! changed the row since, the statement runs again on a new snapshot at READ COMMITTED, and fails at higher levels.
 
 mod aggregate;
 mod combine;

@@ -3,6 +3,10 @@
 //! A session runs on a thread of its own, and blocks when it waits. It reaches the outside only through [`Host`],
 //! [`Thread`] and `lc_sql_txn::Storage`, so the simulator runs the same code.
 //!
+//! The main layers are, from the bottom: `schema`, `table`, `plan`, `bind`, `system`, `exec`, `statement`, `ddl`, `code` and
+//! `session`. `xtask/src/house/layers.rs` lists the modules that may import higher ones. To follow one statement
+//! through the layers, begin in `bind.rs`.
+//!
 //! In:    statements and their parameters.
 //! Out:   rows, command tags and errors; reads, locks and commits of a transaction.
 //! Never: reads a socket or a clock, or knows how rows are replicated.
@@ -32,12 +36,11 @@ mod system;
 mod table;
 
 pub use access::{Access, Hashes, Use, roles_of};
-pub use schema::{FeedTable, Restrictions, Survival};
+pub use schema::{Cluster, FeedTable, PartitionPlan, PlanPart, RegionChange, RegionInfo, Restrictions, Survival};
 pub use session::{
-    Activity, Ages, Border, Checkpoint, Cluster, Database, DatabaseChange, DatabaseInfo, EMPTY_TEMPLATE, Engine,
-    Finished, Formats, Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Notification, Outcome, Output, Overview,
-    Parsed, PartitionPlan, Past, PlanPart, Process, RegionChange, RegionInfo, Role, STACK_BYTES, Session, Severity,
-    Signalled, StatementTotals, Status, Thread, UserInfo, Viewer,
+    Activity, Ages, Border, Checkpoint, Database, DatabaseChange, DatabaseInfo, EMPTY_TEMPLATE, Engine, Finished,
+    Formats, Host, IS_RESTORING, LockRow, Locked, Login, Monitor, Notification, Outcome, Output, Overview, Parsed,
+    Past, Process, Role, STACK_BYTES, Session, Severity, Signalled, StatementTotals, Status, Thread, UserInfo, Viewer,
 };
 pub use statement::ResultColumn;
 pub use table::{MapEdit, RowErasure};

@@ -1,6 +1,21 @@
 //! The planner: turns the binder's tree into one that is cheap to run.
 //!
-//! `Planner::subplan` lists the passes.
+//! For the `UPDATE` in [`bind`](crate::bind), it changes the left tree into the right one:
+//!
+//! ```text
+//! Modify stock    amount := #1 - (1 + 1)        Modify stock    amount := #1 - 2
+//!   Scan stock    filter: #0 = 7                  Scan stock    by stock_pkey, with the key 7
+//! ```
+//!
+//! `Planner::subplan` runs these passes:
+//!
+//! 1. `merge` merges subqueries into the query around them, and `prune` drops what nothing uses. This tree has no subquery.
+//! 2. `simplify` computes constant expressions, so `1 + 1` becomes `2`.
+//! 3. `choose` pushes conditions down, and orders joins. At each scan, `access.rs` compares the cost of reading the table
+//!    with that of each index. Here `#0 = 7` gives the whole key of a unique index.
+//! 4. `add_caches` marks the conditions' parts that an execution needs to compute only once.
+//!
+//! The result is a [`Program`], which `EXPLAIN` prints.
 
 mod access;
 mod choose;
@@ -31,7 +46,7 @@ use lc_sql_types::{Error, Result};
 pub(crate) use access::IndexShape;
 pub(crate) use derivation::Derivation;
 use estimate::Goal;
-pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots, identical};
+pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots};
 pub(crate) use logic::simplify;
 use node::{Node, Step, Subplan, Usage};
 use parameters::Dependence;

@@ -1,6 +1,7 @@
 //! The objects of a database: their descriptors, and lookups by oid and by name.
 
 mod cache;
+mod cluster;
 mod code;
 mod descriptor;
 pub(crate) mod encoding;
@@ -9,16 +10,22 @@ mod invalid;
 pub(crate) mod operator_class;
 mod partitioning;
 mod regions;
+mod sql_functions;
 mod types;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use crate::system::SQL_FUNCTIONS;
 use bytes::Bytes;
+use lc_sql_types::{Result, error};
+
+pub(crate) const PG_CATALOG: Oid = 11;
+/// The owner of the built-in objects.
+pub(crate) const SYSTEM_OWNER: &str = "default";
 
 pub use cache::SchemaCache;
 pub(crate) use cache::SchemaReader;
+pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub(crate) use code::{Aggregate, Body, Function, Parameter, ParsedBody, Policy, RowSecurity, Trigger};
 pub(crate) use descriptor::{
     Action, Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Enum, Expression, ForeignKey, Header, Index,
@@ -31,6 +38,7 @@ pub(crate) use regions::{
     Locality, REGION_COLUMN, REGION_TYPE, REGIONS, Region, Regions, SuperRegion, ZoneConfig, encloses,
 };
 pub use regions::{Restrictions, Survival};
+pub(crate) use sql_functions::{SQL_FUNCTIONS, SUPPRESS_REDUNDANT_UPDATES};
 pub(crate) use types::{Composite, Declared, Domain, Extension, NamedCollation, Statistics};
 
 /// The namespace `public`.
@@ -218,7 +226,7 @@ impl Schema {
     /// Whether a view of this name calls stored functions, itself or through other views.
     pub fn has_view_with_code(&self, name: &str) -> bool {
         let named = self.namespaces().filter_map(|namespace| self.relation_in(namespace.oid, name));
-        let mut read = named.flat_map(|relation| crate::ddl::with_sources(self, relation.oid()));
+        let mut read = named.flat_map(|relation| with_sources(self, relation.oid()));
         read.any(|oid| matches!(self.object(oid), Some(Object::View(it)) if it.query.objects.iter().any(|it| self.function(*it).is_some())))
     }
 
@@ -300,4 +308,35 @@ impl Schema {
             table.parent().into_iter().for_each(|parent| _ = self.parents.remove(&(parent, table.oid)));
         }
     }
+}
+
+/// A relation and all that it reads: the sources of a view, and the partitions of a table.
+pub(crate) fn with_sources(schema: &Schema, relation: Oid) -> BTreeSet<Oid> {
+    let (mut found, mut pending) = (BTreeSet::new(), vec![relation]);
+    while let Some(oid) = pending.pop() {
+        match schema.object(oid) {
+            _ if !found.insert(oid) => {}
+            Some(Object::View(view)) => pending.extend(view.sources.iter().map(|source| source.relation)),
+            Some(Object::Table(it)) if it.is_partitioned() => {
+                pending.extend(schema.partitions_of(oid).map(|it| it.oid))
+            }
+            _ => {}
+        }
+    }
+    found
+}
+
+pub(crate) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
+    schema.namespace(namespace).is_some_and(|namespace| namespace.temporary)
+}
+
+/// The position of a column of the named relation.
+pub(crate) fn find_column(relation: &str, columns: &[Column], name: &str) -> Result<usize> {
+    let position = columns.iter().position(|column| column.name == name);
+    position.ok_or_else(|| error!(UNDEFINED_COLUMN, "column \"{name}\" of relation \"{relation}\" does not exist"))
+}
+
+/// The longest prefix of at most `bytes` bytes.
+pub(crate) fn clip(text: &str, bytes: usize) -> &str {
+    &text[..text.floor_char_boundary(bytes)]
 }

@@ -5,7 +5,6 @@
 
 mod activity;
 mod block;
-mod cluster;
 mod commands;
 mod confirmation;
 mod cursor;
@@ -45,7 +44,6 @@ use std::time::Duration;
 pub(crate) use activity::IndexProgress;
 pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer};
 pub use block::{Checkpoint, Status};
-pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub use engine::{Database, Engine};
 pub use host::{
     DatabaseChange, DatabaseInfo, EMPTY_TEMPLATE, Host, IS_RESTORING, Login, Past, STACK_BYTES, Thread, UserInfo,

@@ -22,11 +22,10 @@ use variants::Variants;
 use crate::access::Privileges;
 use crate::bind::{Binder, Dependencies, Names, Output};
 use crate::context::Context;
-use crate::ddl::with_sources;
 use crate::plan::node::{Step, Subplan, Usage};
 use crate::plan::{Derivation, Expr, Hints, Op, Program};
 use crate::policy::Choice;
-use crate::schema::{ColumnId, Oid, Schema};
+use crate::schema::{ColumnId, Oid, Schema, with_sources};
 use crate::table::{Attempt, must_invalidate, rules};
 
 /// The description of a column of a result.

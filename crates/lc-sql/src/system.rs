@@ -39,7 +39,6 @@ mod relations;
 mod routines;
 mod scan;
 mod sizes;
-mod sql_functions;
 mod statements;
 mod statistics;
 mod texts;
@@ -51,21 +50,17 @@ use std::sync::{Arc, LazyLock};
 
 use lc_sql_types::{Type, Value};
 
-use crate::schema::{Column, Expression, Header, Oid, View};
+use crate::schema::{Column, Expression, Header, Oid, PG_CATALOG, SYSTEM_OWNER, View};
 pub(crate) use absent_types::absent_type;
 pub(crate) use extensions::{EXTENSIONS, PLPGSQL};
 pub(crate) use functions::{NAME_BYTE, ROUTINES};
 pub(crate) use names::namespace_name;
 pub(crate) use names::{reg_input, reg_output};
 use scan::{Key, Source};
-pub(crate) use sql_functions::{SQL_FUNCTIONS, SUPPRESS_REDUNDANT_UPDATES};
 pub(crate) use texts::ROUTINES as TEXT_ROUTINES;
 pub(crate) use unused::ROUTINES as UNUSED_ROUTINES;
 
-pub(crate) const PG_CATALOG: Oid = 11;
 const NAMESPACES: [(Oid, &str); 2] = [(PG_CATALOG, "pg_catalog"), (13207, "information_schema")];
-/// The owner of the built-in objects.
-const SYSTEM_OWNER: &str = "default";
 
 /// A table or view of `pg_catalog` or `information_schema`.
 #[derive(Debug)]

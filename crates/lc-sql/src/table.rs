@@ -1,5 +1,16 @@
 //! The rows of tables: reading, locking, and writing with indexes and constraints.
 //!
+//! For the `UPDATE` in [`exec`](crate::exec), the writer's `update` (`writer.rs`) gets the locked row's id, its old values
+//! `(7, 10)` and its new values `(7, 8)`:
+//!
+//! 1. `place` completes the new row, checks `amount >= 0`, and determines its partition.
+//! 2. The encoded row goes into the transaction's buffer, under its id.
+//! 3. The writer compares the old and the new key of each index. The key 7 of `stock_pkey` stays, so its entry does too.
+//!    `SET id = 8` would remove that entry, and `add_entry` would lock the key 8, check that it is free, and add it.
+//! 4. `queue_children` and `check_parents` see to the foreign keys, and `after_row` queues the `AFTER` triggers.
+//!
+//! Nothing is stored yet: `lc-sql-txn` writes the buffer at the commit.
+//!
 //! Tables and rows are locked in PostgreSQL's modes (`row_lock.rs`). The key of a unique index is locked in shared mode
 //! by a row that refers to it, and exclusively to insert or remove it.
 //!

@@ -38,7 +38,7 @@ pub const STEPS: &[Step] = &[
         ruled(graph::check().and_then(|edges| Ok(edges + features::check()?)))
     })
     .reads(&[Crates]),
-    Step::single("house", "lint function length, names, crate docs, retired words and method counts", |_| {
+    Step::single("house", "lint function length, names, crate docs, retired words, sizes and layers", |_| {
         ruled(house::check())
     }),
     Step::single("manual", "build the manual; check its links, length, search results and retired words", |_| {

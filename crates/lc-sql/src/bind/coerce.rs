@@ -11,8 +11,7 @@ use super::Binder;
 use super::collation::check_explicit;
 use crate::context::Context;
 use crate::plan::{Derivation, Expr, Op};
-use crate::schema::Declared;
-use crate::system::PG_CATALOG;
+use crate::schema::{Declared, PG_CATALOG};
 
 const NO_SUCH_TYPES: &str = "Lightcone has neither PostGIS nor pgvector. Use point, real[] or bytea instead.";
 

@@ -12,7 +12,7 @@ use super::StoredCall;
 use super::body::TRIGGER_VARIABLES;
 use crate::bind::resolve_declared;
 use crate::context::Context;
-use crate::schema::{Body, Column, Declared, Oid, Schema};
+use crate::schema::{Body, Column, Declared, Oid, Schema, find_column};
 use crate::statement::Plan;
 
 /// A session forgets its plans when it has those of more functions.
@@ -121,7 +121,7 @@ pub(crate) fn resolve(
         let system = crate::system::table(schema.unwrap_or("pg_catalog"), table).map(|it| it.described_columns());
         let columns =
             system.map_or_else(|| oid.map(|oid| cx.schema.object(oid).map_or(&[][..], |it| it.columns())), Ok)?;
-        crate::ddl::find_column(table, columns, column).map(|at| columns[at].declared())
+        find_column(table, columns, column).map(|at| columns[at].declared())
     };
     known(names).map_or_else(of_column, Ok)
 }

@@ -12,6 +12,7 @@ use super::compiled::Site;
 use super::frame::{Frame, Typed, convert, fields_of};
 use crate::bind::{Names, Variable};
 use crate::exec::{Machine, StoredRows};
+use crate::schema::clip;
 use crate::session;
 use crate::statement::{Command, Execution, Plan};
 use crate::table::Attempt;
@@ -40,7 +41,7 @@ pub(super) struct Collected {
 
 fn in_statement(mut error: Error, kind: &str, text: &str) -> Error {
     error.position = None;
-    error.called_from(format_args!("SQL {kind} \"{}\"", crate::ddl::clip(text, SHOWN_BYTES_MAX)))
+    error.called_from(format_args!("SQL {kind} \"{}\"", clip(text, SHOWN_BYTES_MAX)))
 }
 
 impl<'a, 'c> Frame<'a, 'c> {

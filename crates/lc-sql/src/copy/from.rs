@@ -11,10 +11,10 @@ use super::records::{Fields, Records};
 use crate::access::{self, Privileges};
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
-use crate::ddl::{clip, find_relation};
+use crate::ddl::find_relation;
 use crate::memory::Reservation;
 use crate::plan::Op;
-use crate::schema::{Column, ColumnDefault, Oid, Relation, Table};
+use crate::schema::{Column, ColumnDefault, Oid, Relation, Table, clip};
 use crate::statement::Route;
 use crate::table::{
     Attempt, Writer, check_interrupts_at, fire_after_statement, locked_schema, nearest, row_count, rules,

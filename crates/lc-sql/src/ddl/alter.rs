@@ -12,7 +12,7 @@ use super::{
     retype, save, sequence, skip_duplicate, skip_missing, trigger, user_type, view, without_position, zone,
 };
 use crate::context::Context;
-use crate::schema::{Object, Oid, Table};
+use crate::schema::{Object, Oid, Table, find_column};
 
 /// The order in which the actions of one statement take effect, whatever their order in the text.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -224,7 +224,7 @@ fn alter_table(cx: &mut Context, mut table: Table, action: &AlterAction) -> Resu
     };
     match action {
         AlterAction::DropColumn { name, if_exists, cascade } => {
-            let found = lookup::find_column(&table.name, &table.columns, name);
+            let found = find_column(&table.name, &table.columns, name);
             drop_part(found.map(|at| Part::Column(table.columns[at].id)), *if_exists, *cascade)
         }
         AlterAction::DropConstraint { name, if_exists, cascade } => {
@@ -303,7 +303,7 @@ pub(super) fn comment(
     lookup::require_kind(&cx.schema, oid, expected)?;
     match (kind, member, &mut object) {
         (ObjectKind::Column, Some(column), object) => {
-            let at = lookup::find_column(&name.name, object.columns(), column)?;
+            let at = find_column(&name.name, object.columns(), column)?;
             object.columns_mut()[at].comment = text;
         }
         (ObjectKind::Constraint, Some(name), Object::Table(table)) => {

@@ -10,7 +10,7 @@ use super::lookup;
 use super::{collation, drop, locality, save, sequence, skip_missing, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_declared};
 use crate::context::Context;
-use crate::schema::{Column, ColumnDefault, ColumnId, Declared, Object, Table};
+use crate::schema::{Column, ColumnDefault, ColumnId, Declared, Object, Table, find_column};
 use crate::statement::Plan;
 use crate::table::{bind_default, rewrite, validate_not_null};
 
@@ -226,7 +226,7 @@ fn is_seen_by_view(cx: &Context, table: &Table, id: ColumnId) -> bool {
 
 /// `ALTER COLUMN`, except for a change of the type.
 pub(super) fn alter(cx: &mut Context, mut table: Table, name: &str, action: &ColumnAction) -> Result<()> {
-    let at = lookup::find_column(&table.name, &table.columns, name)?;
+    let at = find_column(&table.name, &table.columns, name)?;
     let (old, mut new) = (&table.columns[at], table.columns[at].clone());
     let problem =
         |state, problem| Error::new(state, format!("column \"{name}\" of relation \"{}\" {problem}", table.name));

@@ -4,12 +4,13 @@ use lc_sql_syntax::ast::{self, Deferral, KeyConstraint, ObjectKind, ReferentialA
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, bail, error};
 
-use super::namespace::is_temporary;
 use super::{index, lookup, names, options, partitioning, rename, save, text};
 use crate::access::Privileges;
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Method, Oid, Table};
+use crate::schema::{
+    Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Method, Oid, Table, is_temporary,
+};
 use crate::table::{can_refer, rebuild_index, validate_constraint, validate_not_null};
 
 pub(super) fn position(table: &Table, name: &str) -> Result<usize> {

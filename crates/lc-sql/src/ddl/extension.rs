@@ -8,8 +8,8 @@ use super::{lookup, names, namespace, rights, save, skip_duplicate};
 use crate::access::Privileges;
 use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
-use crate::schema::{Extension, Object, Statistics};
-use crate::system::{EXTENSIONS, PG_CATALOG, PLPGSQL};
+use crate::schema::{Extension, Object, PG_CATALOG, Statistics};
+use crate::system::{EXTENSIONS, PLPGSQL};
 
 pub(super) fn create(cx: &mut Context, name: &str, if_not_exists: bool, schema: Option<&str>) -> Result<()> {
     let Some((_, _, comment)) = EXTENSIONS.iter().find(|it| it.0 == name) else {

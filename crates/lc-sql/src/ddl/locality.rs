@@ -6,9 +6,11 @@ use lc_sql_syntax::{ast, parse_expr};
 use lc_sql_txn::{LockMode, LockName, Partition, Partitions};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
-use super::{column, lookup, namespace, placement, save, text};
+use super::{column, lookup, placement, save, text};
 use crate::context::Context;
-use crate::schema::{ColumnId, Locality, Oid, REGION_COLUMN, REGION_TYPE, REGIONS, Regions, Table};
+use crate::schema::{
+    ColumnId, Locality, Oid, REGION_COLUMN, REGION_TYPE, REGIONS, Regions, Table, find_column, is_temporary,
+};
 use crate::table::{rebuild_index, rewrite};
 
 pub(super) fn regions(cx: &Context) -> Result<Arc<Regions>> {
@@ -68,7 +70,7 @@ pub(super) fn resolve(cx: &mut Context, table: &mut Table, given: &ast::Locality
         }
         ast::Locality::RegionalByRow(name) => name.as_deref().unwrap_or(REGION_COLUMN),
     };
-    let column = &table.columns[lookup::find_column(&table.name, &table.columns, name)?];
+    let column = &table.columns[find_column(&table.name, &table.columns, name)?];
     if column.ty != Type::enumeration(regions.enum_type) || !column.not_null {
         bail!(INVALID_TABLE_DEFINITION, "region column \"{name}\" must have type {REGION_TYPE} and be NOT NULL");
     }
@@ -90,7 +92,7 @@ fn add_region_column(cx: &mut Context, table: &mut Table, regions: &Regions) -> 
 
 /// Changes only the descriptor, and locks the table in its new partitions.
 pub(super) fn assign(cx: &Context, table: &mut Table, locality: Locality) -> Result<()> {
-    if locality != Locality::Primary && namespace::is_temporary(&cx.schema, table.namespace) {
+    if locality != Locality::Primary && is_temporary(&cx.schema, table.namespace) {
         return Err(Error::unsupported("a temporary table outside the primary region"));
     }
     (table.partitions, table.locality) = (partitions(&*regions(cx)?, &locality)?, locality);

@@ -8,7 +8,7 @@ use lc_sql_types::{Error, Result, SqlState, Type, bail, error};
 
 use super::{noun, skip_missing};
 use crate::context::Context;
-use crate::schema::{Column, Declared, Object, Oid, Relation, Schema, Table};
+use crate::schema::{Declared, Object, Oid, Relation, Schema, Table, find_column, with_sources};
 use crate::{access, system};
 
 pub(super) const SYSTEM_NAMESPACES: [&str; 2] = ["pg_catalog", "information_schema"];
@@ -252,12 +252,6 @@ pub(super) fn open_for_index(cx: &mut Context, name: &Name) -> Result<Table> {
     open_table(cx, name, LockMode::Share)
 }
 
-/// The position of a column of the named relation.
-pub(crate) fn find_column(relation: &str, columns: &[Column], name: &str) -> Result<usize> {
-    let position = columns.iter().position(|column| column.name == name);
-    position.ok_or_else(|| error!(UNDEFINED_COLUMN, "column \"{name}\" of relation \"{relation}\" does not exist"))
-}
-
 /// Deferred checks hold values and row ids, which DDL could make meaningless.
 pub(super) fn require_no_deferred_checks(cx: &Context, command: &str, oid: Oid) -> Result<()> {
     if let Some(table) = cx.schema.table(oid)
@@ -281,7 +275,7 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
                 bail!(WRONG_OBJECT_TYPE, "cannot lock relation \"{}\"", name.name);
             }
             access::require(cx, relation.oid(), privileges)?;
-            let mut oids = Vec::from_iter(super::view::with_sources(&cx.schema, relation.oid()));
+            let mut oids = Vec::from_iter(with_sources(&cx.schema, relation.oid()));
             oids.retain(|oid| *oid == relation.oid() || !name.is_only || matches!(relation, Relation::View(_)));
             // Writers lock a parent before its partitions, which may be older.
             oids.sort_by_key(|oid| cx.schema.with_ancestors(*oid).count().max(1));

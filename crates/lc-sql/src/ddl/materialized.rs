@@ -6,9 +6,9 @@ use lc_sql_syntax::ast::{CreateTableAs, Name, ObjectKind, Statement};
 use lc_sql_txn::{Freshness, LockMode};
 use lc_sql_types::{Result, bail};
 
-use super::{column, create_table, lookup, names, namespace, save, view};
+use super::{column, create_table, lookup, names, save, view};
 use crate::context::Context;
-use crate::schema::{Index, Locality, Materialized, Oid, Table, View};
+use crate::schema::{Index, Locality, Materialized, Oid, Table, View, is_temporary};
 use crate::statement::{Execution, Plan};
 
 /// Returns the number of rows, if the query was run.
@@ -16,7 +16,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateTableAs) -> Result<Option<
     let (plan, query) = view::store_query(cx, &create.query)?;
     let Some(header) = names::new_relation(cx, &create.name, false, create.if_not_exists)? else { return Ok(None) };
     let read = plan.dependencies.relations.iter().filter_map(|oid| cx.schema.object(*oid)).map(|it| it.header());
-    if create.on_commit.is_some() || read.chain([&header]).any(|it| namespace::is_temporary(&cx.schema, it.namespace)) {
+    if create.on_commit.is_some() || read.chain([&header]).any(|it| is_temporary(&cx.schema, it.namespace)) {
         bail!(FEATURE_NOT_SUPPORTED, "materialized views must not use temporary tables or views");
     }
     let (mut table, sources) =

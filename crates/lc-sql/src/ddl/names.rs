@@ -7,14 +7,9 @@ use lc_sql_types::{Result, SqlState, bail};
 use super::{lookup, namespace, skip_duplicate};
 use crate::access::OWNER_ROLE;
 use crate::context::Context;
-use crate::schema::{Header, Object, Oid, Schema, Table};
+use crate::schema::{Header, Object, Oid, Schema, Table, clip};
 
 pub(super) const NAME_BYTES_MAX: usize = 63;
-
-/// The longest prefix of at most `bytes` bytes.
-pub(crate) fn clip(text: &str, bytes: usize) -> &str {
-    (0..=bytes.min(text.len())).rev().find_map(|end| text.get(..end)).unwrap_or_default()
-}
 
 pub(super) fn lock_name(namespace: Oid, name: &str) -> LockName {
     LockName::key(StorageId::SCHEMA, &[&namespace.to_be_bytes(), name.as_bytes()].concat())

@@ -12,7 +12,7 @@ use super::drop::drop_quietly;
 use super::{lookup, names, rights, save, skip_duplicate};
 use crate::access::Privileges;
 use crate::context::Context;
-use crate::schema::{Header, Namespace, Oid, Schema};
+use crate::schema::{Header, Namespace, Oid, is_temporary};
 
 pub(super) fn create(cx: &mut Context, name: &str, if_not_exists: bool, owner: Option<&str>) -> Result<()> {
     rights::require_in_database(cx, Privileges::CREATE, "schemas")?;
@@ -37,10 +37,6 @@ pub(super) fn claim(cx: &mut Context, name: &str) -> Result<()> {
         bail!(DUPLICATE_SCHEMA, "schema \"{name}\" already exists");
     }
     Ok(())
-}
-
-pub(crate) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
-    schema.namespace(namespace).is_some_and(|namespace| namespace.temporary)
 }
 
 /// Finds and locks the namespace in which an object is to be created.

@@ -13,9 +13,9 @@ use lc_sql_syntax::ast::{CreateIndex, Name, ObjectKind, ReindexScope};
 use lc_sql_txn::{Format, LockMode, LockName, Partitions, StorageId};
 use lc_sql_types::{Result, bail, error};
 
-use super::{index, is_temporary, lookup, names, save};
+use super::{index, lookup, names, save};
 use crate::context::Context;
-use crate::schema::{Index, IndexPhase, Oid, Relation, Table};
+use crate::schema::{Index, IndexPhase, Oid, Relation, Table, is_temporary};
 use crate::session::IndexProgress;
 use crate::table::{Backfill, is_wide, record_versions, require_unique_across_partitions, row_count, rules};
 

@@ -11,9 +11,9 @@ use lc_sql_types::{Error, Result, Type, bail, can_partition_by_hash, error};
 pub(super) use inherit::propagate;
 pub(super) use rules::{check, require_alterable, require_like_parent, require_other_column, require_own};
 
-use super::{column, index, locality, lookup, namespace, rights, save};
+use super::{column, index, locality, lookup, rights, save};
 use crate::context::Context;
-use crate::schema::{Locality, Method, Oid, PartitionOf, Partitioning, Relation, Table};
+use crate::schema::{Locality, Method, Oid, PartitionOf, Partitioning, Relation, Table, is_temporary};
 use crate::table::{Bounds, has_misplaced_row, validate_constraint};
 
 const LEVELS_MAX: usize = 32;
@@ -130,7 +130,7 @@ pub(super) fn attach(cx: &mut Context, parent: &Table, name: &Name, bound: &ast:
 /// Makes a locked table a partition, and checks the rows that this concerns.
 pub(super) fn add(cx: &mut Context, parent: &Table, oid: Oid, given: &ast::PartitionBound) -> Result<()> {
     let (mut table, partitioning) = (lookup::table(cx, oid)?, require_partitioned(parent)?);
-    if namespace::is_temporary(&cx.schema, table.namespace) != namespace::is_temporary(&cx.schema, parent.namespace) {
+    if is_temporary(&cx.schema, table.namespace) != is_temporary(&cx.schema, parent.namespace) {
         bail!(WRONG_OBJECT_TYPE, "a table and its partition must both be temporary, or both be permanent");
     }
     let height = cx.schema.with_partitions(oid).last().map_or(1, |it| cx.schema.with_ancestors(it.oid).count());

@@ -7,8 +7,10 @@ use lc_sql_types::{Error, Result, bail, error};
 
 use super::{locality, lookup, region_schema, skip_missing};
 use crate::context::Context;
-use crate::schema::{Header, REGIONS, Region, Regions, SuperRegion, Survival, ZoneConfig};
-use crate::session::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
+use crate::schema::{
+    Cluster, Header, PartitionPlan, PlanPart, REGIONS, Region, RegionChange, RegionInfo, Regions, SuperRegion,
+    Survival, ZoneConfig,
+};
 
 /// With this many regions or zones, a majority remains when one fails.
 const DOMAINS_TO_SURVIVE: usize = 3;

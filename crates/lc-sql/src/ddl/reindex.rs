@@ -6,9 +6,9 @@ use lc_sql_syntax::ast::{Name, ObjectKind, ReindexScope};
 use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, bail, error};
 
-use super::{is_temporary, locality, lookup, save};
+use super::{locality, lookup, save};
 use crate::context::Context;
-use crate::schema::{ForeignKey, Index, IndexPhase, Oid, Relation, Table};
+use crate::schema::{ForeignKey, Index, IndexPhase, Oid, Relation, Table, is_temporary};
 use crate::table::{rebuild_index, rules};
 
 pub(super) fn reindex(cx: &mut Context, scope: ReindexScope, name: &Name) -> Result<()> {

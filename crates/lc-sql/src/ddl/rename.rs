@@ -10,7 +10,7 @@ use lc_sql_types::{Result, bail};
 use super::dependency::{Graph, Item};
 use super::{column, constraint, lookup, names, namespace, save, sequence, text};
 use crate::context::Context;
-use crate::schema::{Object, Oid, Table};
+use crate::schema::{Object, Oid, Table, find_column, is_temporary};
 
 /// Stores an object whose name, namespace, labels or index names have changed, and updates the text that uses them.
 pub(super) fn save_renamed(cx: &mut Context, object: Object) -> Result<()> {
@@ -79,7 +79,7 @@ pub(super) fn rename_constraint(cx: &mut Context, mut table: Table, from: &str, 
 
 /// Views need no change, because each remembers the names that its source columns had.
 pub(super) fn rename_column(cx: &mut Context, mut object: Object, from: &str, to: &str) -> Result<()> {
-    let at = lookup::find_column(&object.header().name, object.columns(), from)?;
+    let at = find_column(&object.header().name, object.columns(), from)?;
     column::require_free_name(&object.header().name, object.columns(), to)?;
     object.columns_mut()[at].name = to.to_owned();
     text::rename_column(&mut object, from, to)?;
@@ -88,7 +88,7 @@ pub(super) fn rename_column(cx: &mut Context, mut object: Object, from: &str, to
 
 pub(super) fn target_namespace(cx: &mut Context, source: Oid, target: &str) -> Result<Oid> {
     let target = namespace::for_new(cx, &Name::new(Some(target), ""), false)?;
-    if namespace::is_temporary(&cx.schema, source) || namespace::is_temporary(&cx.schema, target) {
+    if is_temporary(&cx.schema, source) || is_temporary(&cx.schema, target) {
         bail!(FEATURE_NOT_SUPPORTED, "cannot move objects into or out of temporary schemas");
     }
     Ok(target)

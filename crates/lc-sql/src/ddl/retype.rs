@@ -8,7 +8,7 @@ use lc_sql_types::{Cast, Coercion, Result, SqlState, Type, bail, can_cast, error
 use super::{collation, column, constraint, index, locality, lookup, save, sequence, text, without_position};
 use crate::bind::{Clause, RowExpr, resolve_type};
 use crate::context::Context;
-use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Policy, Table, View};
+use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Policy, Table, View, find_column};
 use crate::table::{rebuild_index, rewrite, validate_constraint};
 
 pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterAction]) -> Result<()> {
@@ -17,7 +17,7 @@ pub(super) fn change_types(cx: &mut Context, old: &Table, actions: &[&AlterActio
         let AlterAction::AlterColumn { name, action: ColumnAction::SetType { ty, collation, using } } = action else {
             continue;
         };
-        let at = lookup::find_column(&old.name, &old.columns, name)?;
+        let at = find_column(&old.name, &old.columns, name)?;
         let declared = column::lock_type(cx, ty).map_err(without_position)?;
         let (column, target) = (&old.columns[at], (declared.ty, declared.typmod));
         locality::require_other_column(old, column.id)?;

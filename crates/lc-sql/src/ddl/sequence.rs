@@ -7,7 +7,7 @@ use lc_sql_types::{Error, Result, Type, bail};
 use super::{lookup, names, save};
 use crate::bind::resolve_type;
 use crate::context::Context;
-use crate::schema::{Column, ColumnDefault, ColumnId, Header, Object, Oid, Schema, Sequence, Table};
+use crate::schema::{Column, ColumnDefault, ColumnId, Header, Object, Oid, Schema, Sequence, Table, find_column};
 
 pub(super) fn create(
     cx: &mut Context,
@@ -157,7 +157,7 @@ fn find_owner(
     if table.namespace != sequence.namespace {
         bail!(OBJECT_NOT_IN_PREREQUISITE_STATE, "sequence must be in same schema as table it is linked to");
     }
-    Ok(Some((table.oid, table.columns[lookup::find_column(&table.name, &table.columns, column)?].id)))
+    Ok(Some((table.oid, table.columns[find_column(&table.name, &table.columns, column)?].id)))
 }
 
 /// Checks and stores a sequence that has new storage.

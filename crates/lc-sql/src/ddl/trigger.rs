@@ -10,7 +10,7 @@ use super::{lookup, member, partitioning, rights, routine, save, text};
 use crate::access::{self, Privileges};
 use crate::bind::Clause;
 use crate::context::Context;
-use crate::schema::{Object, Table, Trigger};
+use crate::schema::{Object, Table, Trigger, find_column};
 
 pub(super) fn create(cx: &mut Context, create: &CreateTrigger) -> Result<()> {
     let oid = lookup::open_with(cx, &create.table, LockMode::ShareRowExclusive, Privileges::TRIGGER)?;
@@ -31,7 +31,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateTrigger) -> Result<()> {
             None => bail!(INVALID_OBJECT_DEFINITION, "function {} must return type trigger", create.function),
         }
     })?;
-    let column = |name: &String| lookup::find_column(&table.name, &table.columns, name).map(|at| table.columns[at].id);
+    let column = |name: &String| find_column(&table.name, &table.columns, name).map(|at| table.columns[at].id);
     let condition =
         create.condition.as_ref().map(|it| text::store(cx, it, Some(&table), Clause::Trigger, None)).transpose()?;
     create.condition.iter().try_for_each(|it| check_condition(create, &table, it))?;

@@ -11,7 +11,7 @@ use super::{collation, column, constraint, drop, lookup, names, namespace, save,
 use crate::bind::Clause;
 use crate::context::Context;
 use crate::schema::{
-    Column, Composite, Constraint, ConstraintKind, Domain, Expression, Header, Object, Oid, Schema, Table,
+    Column, Composite, Constraint, ConstraintKind, Domain, Expression, Header, Object, Oid, Schema, Table, find_column,
 };
 use crate::table::validate_constraint;
 
@@ -39,13 +39,13 @@ pub(super) fn alter_composite(cx: &mut Context, old: &Composite, action: &AlterA
     match action {
         AlterAction::AddColumn { column, .. } => _ = add_column(cx, &mut table, column)?,
         AlterAction::DropColumn { name, if_exists, cascade } => {
-            return match lookup::find_column(&old.name, &old.columns, name) {
+            return match find_column(&old.name, &old.columns, name) {
                 Ok(at) => drop::drop_items(cx, &[Item::column(old.oid, old.columns[at].id)], *cascade),
                 Err(missing) => skip_missing(cx, *if_exists, missing),
             };
         }
         AlterAction::AlterColumn { name, action: ColumnAction::SetType { ty, collation, using: None } } => {
-            let (at, declared) = (lookup::find_column(&old.name, &old.columns, name)?, column::lock_type(cx, ty)?);
+            let (at, declared) = (find_column(&old.name, &old.columns, name)?, column::lock_type(cx, ty)?);
             column::require_storable(name, declared.ty)?;
             table.columns[at].declare(declared);
             table.columns[at].collation = collation::written(cx, collation.as_ref(), declared.ty)?;

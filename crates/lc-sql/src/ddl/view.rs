@@ -1,6 +1,5 @@
 //! `CREATE VIEW`, and the options of views.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{CreateView, NamedOption, ObjectKind, Query, Statement};
@@ -9,7 +8,7 @@ use lc_sql_types::{Result, bail, error};
 
 use super::{column, lookup, names, namespace, save, text};
 use crate::context::Context;
-use crate::schema::{Column, Expression, Object, Oid, Relation, Schema, SourceColumn, View};
+use crate::schema::{Column, Expression, Oid, Relation, Schema, SourceColumn, View, is_temporary};
 use crate::statement::Plan;
 
 pub(super) fn create(cx: &mut Context, create: &CreateView) -> Result<()> {
@@ -18,7 +17,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateView) -> Result<()> {
     let (sources, mut options) = (sources(&cx.schema, &plan), Vec::new());
     set_options(&mut options, &create.options, &create.query)?;
     let mut read = plan.dependencies.relations.iter().filter_map(|oid| cx.schema.object(*oid));
-    let reads_temporary = read.any(|it| namespace::is_temporary(&cx.schema, it.header().namespace));
+    let reads_temporary = read.any(|it| is_temporary(&cx.schema, it.header().namespace));
     if reads_temporary && !create.temporary {
         cx.session.notice(error!(SUCCESSFUL_COMPLETION, "view \"{name}\" will be a temporary view"));
     }
@@ -117,20 +116,4 @@ fn keep_columns(old: &[Column], new: &mut [Column]) -> Result<()> {
         new.comment = old.comment.clone();
     }
     Ok(())
-}
-
-/// A relation and all that it reads: the sources of a view, and the partitions of a table.
-pub(crate) fn with_sources(schema: &Schema, relation: Oid) -> BTreeSet<Oid> {
-    let (mut found, mut pending) = (BTreeSet::new(), vec![relation]);
-    while let Some(oid) = pending.pop() {
-        match schema.object(oid) {
-            _ if !found.insert(oid) => {}
-            Some(Object::View(view)) => pending.extend(view.sources.iter().map(|source| source.relation)),
-            Some(Object::Table(it)) if it.is_partitioned() => {
-                pending.extend(schema.partitions_of(oid).map(|it| it.oid))
-            }
-            _ => {}
-        }
-    }
-    found
 }

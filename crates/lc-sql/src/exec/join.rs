@@ -1,11 +1,10 @@
 //! Nested loops, and the hash table that makes one a hash join.
 
-use lc_sql_types::{Result, SqlState, Value, error};
+use lc_sql_types::{Result, SqlState, Value, error, identical};
 
 use super::rows::{RowSet, load};
 use super::spill::{Run, RunReader, Sorter, by_hash};
 use super::{Cursor, Inputs, Machine, Rows, State};
-use crate::plan::identical;
 use crate::plan::node::{Hash, Join, Step};
 
 /// The runs for which a lazy hash table filters its input instead.

@@ -2,14 +2,14 @@
 
 use std::mem;
 
-use lc_sql_types::{Result, Value, bail};
+use lc_sql_types::{Result, Value, bail, identical};
 use smallvec::SmallVec;
 
 use super::eval::{has_null, may_equal};
 use super::spill::SeenRows;
 use super::{Cursor, Machine, Spool};
 use crate::plan::node::Usage;
-use crate::plan::{Expr, Op, Slot, identical};
+use crate::plan::{Expr, Op, Slot};
 
 #[derive(Default)]
 pub(crate) struct State {

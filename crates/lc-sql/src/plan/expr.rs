@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{IsTest, Quantifier};
-use lc_sql_types::{Body, Cast, Collation, Comparison, Function, Type, Value, Volatility};
+use lc_sql_types::{Body, Cast, Collation, Comparison, Function, Type, Value, Volatility, identical};
 
 use super::Derivation;
 use crate::code::StoredCall;
@@ -136,17 +136,6 @@ pub(crate) struct Callee {
     pub function: &'static Function,
     pub types: Vec<Type>,
     pub collation: Collation,
-}
-
-/// True if no function can tell the values apart. In contrast, `==` holds for `1.0` and `1.00`.
-pub(crate) fn identical(a: &Value, b: &Value) -> bool {
-    match (a, b) {
-        (Value::Array(a), Value::Array(b)) if Arc::ptr_eq(a, b) => true,
-        (Value::Jsonb(a), Value::Jsonb(b)) if Arc::ptr_eq(a, b) => true,
-        (Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Bytes(_), _) => a == b,
-        (Value::Uuid(_) | Value::Date(_) | Value::Time(_) | Value::Timestamp(_), _) => a == b,
-        _ => a == b && format!("{a:?}") == format!("{b:?}"),
-    }
 }
 
 /// Equal expressions compute the same value.

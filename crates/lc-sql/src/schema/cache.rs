@@ -11,7 +11,7 @@ use lc_sql_types::Result;
 use parking_lot::Mutex;
 
 use super::{Header, Namespace, Object, Oid, PUBLIC, REGIONS, Restrictions, Schema, encoding};
-use crate::session::Cluster;
+use crate::schema::Cluster;
 
 /// The newest committed schema of a database that a session on this node has read.
 #[derive(Default)]

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_sql_txn::{StorageId, Transaction};
 use lc_sql_types::{
-    EnumLabel, Environment, Error, Moment, Result, Style, Type, Value, Zone, decode_row, encode_row, write_json,
+    EnumLabel, Environment, Error, Moment, Result, Style, Type, Value, Zone, decode_row, encode_row, identical,
+    write_json,
 };
 use serde_json::json;
 
@@ -103,7 +104,7 @@ impl Table {
         new: Option<&[Value]>,
     ) -> Result<()> {
         let positions = || self.key_columns().map(|column| self.position(column));
-        if new.is_some_and(|new| positions().all(|at| crate::plan::identical(&old[at], &new[at]))) {
+        if new.is_some_and(|new| positions().all(|at| identical(&old[at], &new[at]))) {
             return Ok(());
         }
         let (mut key, mut encoded) = (positions().collect::<Vec<_>>(), Vec::new());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use lc_sql_types::{Collation, Fields, Type};
 
 use super::{Column, Constraint, Header, Object, Oid, Schema};
+use crate::schema::PG_CATALOG;
 
 /// A type as a column, variable or parameter declares it.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -100,7 +101,7 @@ impl Schema {
     /// The namespace and the name of a built-in or a user's collation.
     pub fn name_of_collation(&self, collation: Collation) -> (Oid, &str) {
         let header = collation.object().and_then(|oid| self.object(oid)).map(Object::header);
-        header.map_or((crate::system::PG_CATALOG, collation.name()), |it| (it.namespace, &it.name))
+        header.map_or((PG_CATALOG, collation.name()), |it| (it.namespace, &it.name))
     }
 
     pub fn type_in(&self, namespace: Oid, name: &str) -> Option<Type> {

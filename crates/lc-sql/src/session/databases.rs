@@ -4,9 +4,9 @@ use lc_sql_syntax::ast::{self, DatabaseRegions, NamedOption, RegionAction, Set};
 use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, SqlState, bail, error};
 
-use super::{DatabaseChange, DatabaseInfo, DatabaseLocale, RegionChange, Session, locale, settings};
+use super::{DatabaseChange, DatabaseInfo, DatabaseLocale, Session, locale, settings};
 use crate::ddl::check_first_regions;
-use crate::schema::Survival;
+use crate::schema::{RegionChange, Survival};
 
 fn goal(given: ast::Survival) -> Survival {
     match given {

@@ -8,8 +8,7 @@ use lc_sql_txn::{Partitions, StoredMaps};
 use lc_sql_types::{Error, Result};
 use serde::{Deserialize, Serialize};
 
-use super::{Cluster, RegionChange};
-use crate::schema::Restrictions;
+use crate::schema::{Cluster, RegionChange, Restrictions};
 use crate::{Access, Monitor};
 
 /// The stack of a session's thread. It holds the deepest statement that is accepted inside the deepest stored code,

@@ -9,8 +9,8 @@ use lc_sql_types::Result;
 
 use super::prepared::Planned;
 use super::{Scope, Session, Status};
-use crate::ddl::{find_relation, with_sources};
-use crate::schema::{Oid, Schema};
+use crate::ddl::find_relation;
+use crate::schema::{Oid, Schema, with_sources};
 use crate::statement::Plan;
 
 impl Session {

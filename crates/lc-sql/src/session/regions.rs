@@ -7,9 +7,10 @@ use lc_sql_syntax::ast::{self, Name};
 use lc_sql_txn::Partition;
 use lc_sql_types::Result;
 
-use super::{PlanPart, RegionChange, Session};
+use super::Session;
 use crate::context::Context;
 use crate::ddl::{RegionPlan, zone};
+use crate::schema::{PlanPart, RegionChange};
 
 impl Session {
     /// Changes the regions of the session's database, at its main primary. The caller commits.

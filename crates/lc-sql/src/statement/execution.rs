@@ -10,9 +10,8 @@ use lc_sql_types::{Result, Value, bail};
 use super::{Command, Plan};
 use crate::access;
 use crate::context::Context;
-use crate::ddl::is_temporary;
 use crate::exec::{Cursor, Footprint, Machine, Spool, Variables};
-use crate::schema::{ColumnId, Oid};
+use crate::schema::{ColumnId, Oid, is_temporary};
 use crate::table::{
     Attempt, batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
     require_unrestricted, rerunnable,

@@ -5,9 +5,9 @@ use std::sync::LazyLock;
 
 use lc_sql_types::{Result, Type};
 
+use super::NAMESPACES;
 use super::scan::Rows;
-use super::{NAMESPACES, SYSTEM_OWNER};
-use crate::schema::Oid;
+use crate::schema::{Oid, SYSTEM_OWNER};
 
 pub(crate) struct AbsentType {
     pub oid: Oid,

@@ -6,9 +6,8 @@ use std::sync::LazyLock;
 use lc_sql_types::{Body, Interval, Result, SearchConfig, Type, TypeKind, Volatility, Zone};
 
 use super::scan::{Rows, vector};
-use super::{PG_CATALOG, SYSTEM_OWNER};
 use crate::routine::Routine;
-use crate::schema::{Index, IndexKey, Method, Oid, Schema, operator_class};
+use crate::schema::{Index, IndexKey, Method, Oid, PG_CATALOG, SYSTEM_OWNER, Schema, operator_class};
 
 pub(super) const HEAP: Oid = 2;
 pub(super) const TABLESPACE: Oid = 1663;

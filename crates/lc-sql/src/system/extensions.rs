@@ -3,8 +3,7 @@
 use lc_sql_types::Result;
 
 use super::scan::Rows;
-use super::{PG_CATALOG, SYSTEM_OWNER};
-use crate::schema::Oid;
+use crate::schema::{Oid, PG_CATALOG, SYSTEM_OWNER};
 
 /// Every database has it, so it has no descriptor.
 pub(crate) const PLPGSQL: &str = "plpgsql";

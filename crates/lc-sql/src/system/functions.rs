@@ -11,7 +11,7 @@ use super::{
 };
 use crate::context::Context;
 use crate::routine::Routine;
-use crate::schema::{Object, Oid, Relation};
+use crate::schema::{Object, Oid, Relation, is_temporary};
 
 pub(crate) static ROUTINES: &[Routine] = routines! {
     pg_get_expr (PG_NODE_TREE, OID) | (PG_NODE_TREE, OID, BOOL) -> TEXT = |cx, args| {
@@ -60,7 +60,7 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     current_schemas (BOOL) -> [NAME] = |cx, args| Ok(array(current_schemas(cx, args[0].as_bool()?)));
     pg_my_temp_schema () -> OID = |cx, _| Ok(temporary_namespace(cx).into());
     pg_is_other_temp_schema (OID) -> BOOL = |cx, args| {
-        Ok((relations::is_temporary(&cx.schema, oid(args)?) && oid(args)? != temporary_namespace(cx)).into())
+        Ok((is_temporary(&cx.schema, oid(args)?) && oid(args)? != temporary_namespace(cx)).into())
     };
     pg_table_is_visible (OID) -> BOOL = |cx, args| {
         Ok(relation(cx, &args[0])?.map(|relation| names::is_visible(cx, relation)).into())

@@ -6,7 +6,9 @@ use lc_sql_types::{Collation, Result, Type};
 
 use super::scan::Rows;
 use super::{built_in, definition, deparse, names, relations, types};
-use crate::schema::{Column, ColumnDefault, Constraint, ConstraintKind, Object, Relation, Sequence, Table};
+use crate::schema::{
+    Column, ColumnDefault, Constraint, ConstraintKind, Object, Relation, Sequence, Table, is_temporary,
+};
 
 pub(super) fn yes_or_no(condition: bool) -> &'static str {
     if condition { "YES" } else { "NO" }
@@ -35,7 +37,7 @@ pub(super) fn built_in_routines(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn table(rows: &mut Rows, relation: Relation) -> Result<()> {
     let kind = match relations::kind(relation) {
-        "r" | "p" | "v" if relations::is_temporary(&rows.cx.schema, relation.namespace()) => "LOCAL TEMPORARY",
+        "r" | "p" | "v" if is_temporary(&rows.cx.schema, relation.namespace()) => "LOCAL TEMPORARY",
         "r" | "p" => "BASE TABLE",
         "v" => "VIEW",
         _ => return Ok(()),

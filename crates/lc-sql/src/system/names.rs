@@ -4,11 +4,11 @@ use lc_sql_syntax::ast::Name;
 use lc_sql_syntax::{parse_name, parse_type, quote_ident};
 use lc_sql_types::{Collation, Error, Result, Type, bail, error};
 
-use super::{NAMESPACES, SYSTEM_OWNER, TABLES, built_in, cluster, table};
+use super::{NAMESPACES, TABLES, built_in, cluster, table};
 use crate::bind::{find_collation, resolve_declared};
 use crate::callable::rank_in_path;
 use crate::context::Context;
-use crate::schema::{Object, Oid, Relation, Schema};
+use crate::schema::{Object, Oid, Relation, SYSTEM_OWNER, Schema};
 
 /// The oid, name and owner of each namespace.
 pub(super) fn namespaces(schema: &Schema) -> impl Iterator<Item = (Oid, &str, &str)> {

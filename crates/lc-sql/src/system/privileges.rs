@@ -5,10 +5,10 @@ use lc_sql_types::{Result, Value, bail};
 
 use super::acl::{defaults, item};
 use super::scan::{Rows, array};
-use super::{SYSTEM_OWNER, cluster, functions, names};
+use super::{cluster, functions, names};
 use crate::access::{self, OWNER_ROLE, held_by};
 use crate::context::Context;
-use crate::schema::{Header, Object, Oid};
+use crate::schema::{Header, Object, Oid, SYSTEM_OWNER, find_column};
 
 type Names = [(&'static str, Privileges)];
 
@@ -44,7 +44,7 @@ pub(super) fn of_column(cx: &mut Context, args: &[Value]) -> Result<Value> {
         let columns = super::relations::columns(relation)?;
         let id = match &wanted {
             Value::Int(id) => columns.iter().map(|it| it.id).find(|it| i64::from(*it) == *id),
-            name => Some(columns[crate::ddl::find_column(relation.name(), &columns, name.as_str()?)?].id),
+            name => Some(columns[find_column(relation.name(), &columns, name.as_str()?)?].id),
         };
         found = id.map(|id| (relation.oid(), id));
     }

@@ -12,7 +12,7 @@ use crate::access::{self, Privileges};
 use crate::context::Context;
 use crate::schema::{
     Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Index, IndexKey, KeySource, Object, Oid, Relation,
-    Schema, Sequence, Table,
+    Schema, Sequence, Table, is_temporary,
 };
 
 pub(super) const PG_TYPE: Oid = 1247;
@@ -51,10 +51,6 @@ pub(super) fn storage(relation: Relation) -> Option<StorageId> {
         Relation::Index(_, index) => Some(index.storage),
         Relation::View(_) | Relation::Sequence(_) | Relation::Composite(_) => None,
     }
-}
-
-pub(super) fn is_temporary(schema: &Schema, namespace: Oid) -> bool {
-    schema.namespace(namespace).is_some_and(|namespace| namespace.temporary)
 }
 
 /// PostgreSQL implements foreign keys as triggers, and psql looks for them only in tables that have triggers.

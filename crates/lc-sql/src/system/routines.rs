@@ -48,7 +48,7 @@ fn source(function: &Function) -> &str {
 
 pub(super) fn procedures(rows: &mut Rows) -> Result<()> {
     built_in::procedures(rows)?;
-    for function in super::SQL_FUNCTIONS.iter().chain(all(&rows.cx.schema)) {
+    for function in crate::schema::SQL_FUNCTIONS.iter().chain(all(&rows.cx.schema)) {
         let (parameters, oid_of) = (&function.parameters, |it: &Parameter| it.ty.named().oid());
         let has_modes = parameters.iter().any(|it| it.mode != ParameterMode::In);
         let number = |name, default| hint(function, name).and_then(|it| it.parse().ok()).unwrap_or(default);

@@ -3,8 +3,8 @@
 use lc_sql_types::{Cast, Coercion, Collation, EnumLabel, Result, Type, TypeKind};
 
 use super::scan::Rows;
-use super::{PG_CATALOG, SYSTEM_OWNER, built_in, definition};
-use crate::schema::{ConstraintKind, Domain, Object, Oid, Schema};
+use super::{built_in, definition};
+use crate::schema::{ConstraintKind, Domain, Object, Oid, PG_CATALOG, SYSTEM_OWNER, Schema};
 
 pub(super) fn all(schema: &Schema) -> impl Iterator<Item = Type> {
     let built_in =

@@ -15,8 +15,9 @@ use super::routed::ColumnOrder;
 use super::writer::encode;
 use super::{RowId, row_storage, rules};
 use crate::context::Context;
-use crate::ddl::with_sources;
-use crate::schema::{Action, ColumnId, ForeignKey, Index, IndexKey, KeySource, Object, Oid, Schema, Table, encoding};
+use crate::schema::{
+    Action, ColumnId, ForeignKey, Index, IndexKey, KeySource, Object, Oid, Schema, Table, encoding, with_sources,
+};
 
 /// What a restore must change in a backup's maps.
 #[derive(Default, Debug)]

@@ -6,11 +6,10 @@
 
 use lc_sql_syntax::ast;
 use lc_sql_txn::{Isolation, LockMode, LockWait, Partition, Partitions, Snapshot, Transaction};
-use lc_sql_types::{Result, Value, bail};
+use lc_sql_types::{Result, Value, bail, identical};
 
 use super::{RowId, child_partitions, fetch, row_storage};
 use crate::context::Context;
-use crate::plan::identical;
 use crate::schema::{Schema, Table};
 
 /// The outcome of locking a row that a snapshot has seen.

@@ -6,16 +6,14 @@ use std::sync::Arc;
 
 use lc_sql_syntax::ast::{Event, Timing, TriggerMode};
 use lc_sql_txn::{Partition, Partitions};
-use lc_sql_types::{Result, Value};
+use lc_sql_types::{Result, Value, identical};
 
 use super::check_queue::{Check, CheckKind};
 use super::{Writer, locked_schema, rules};
 use crate::code::{self, Firing};
 use crate::context::Context;
 use crate::exec::StoredRows;
-use crate::plan::identical;
-use crate::schema::{ColumnId, Object, Oid, Table, Trigger};
-use crate::system::SUPPRESS_REDUNDANT_UPDATES;
+use crate::schema::{ColumnId, Object, Oid, SUPPRESS_REDUNDANT_UPDATES, Table, Trigger};
 
 /// One kind of change that a statement makes to a table with triggers, itself or through cascades.
 pub(crate) struct StatementEvent {

@@ -6,7 +6,7 @@ use lc_sql_types::{Error, Result, Type, Value, error};
 use super::rules::IndexRules;
 use crate::access::{self, Privileges};
 use crate::context::Context;
-use crate::schema::{Column, ColumnId, Index, KeySource, Table};
+use crate::schema::{Column, ColumnId, Index, KeySource, Table, clip};
 
 /// The longest text of one value in "Failing row contains".
 const VALUE_BYTES_MAX: usize = 64;
@@ -77,7 +77,7 @@ pub(super) fn column_key(cx: &Context, table: &Table, columns: &[ColumnId], valu
 pub(super) fn with_row(cx: &Context, table: &Table, row: &[Value], error: Error) -> Error {
     let texts = table.columns.iter().zip(row).map(|(column, value)| {
         let text = text(cx, value, column.ty);
-        let shown = crate::ddl::clip(&text, VALUE_BYTES_MAX);
+        let shown = clip(&text, VALUE_BYTES_MAX);
         if shown.len() < text.len() { format!("{shown}...") } else { text }
     });
     in_table(cx, table, error.with_detail(format!("Failing row contains ({}).", texts.collect::<Vec<_>>().join(", "))))

@@ -7,7 +7,7 @@ use lc_sql_txn::{
     Direction, Isolation, KeyRange, LockMode, LockName, LockWait, Partition, Partitions, Scan, Snapshot, StorageId,
     Transaction,
 };
-use lc_sql_types::{Result, Value, bail, encode_row, error};
+use lc_sql_types::{Result, Value, bail, encode_row, error, identical};
 
 use super::bulk::Bulk;
 use super::check_queue::{Check, CheckKind, Queue};
@@ -27,7 +27,6 @@ use super::{
 };
 use crate::access::{self, Use};
 use crate::context::Context;
-use crate::plan::identical;
 use crate::schema::{ColumnId, Index, IndexPhase, Oid, Schema, Table};
 
 /// The columns that a statement sets to a new result of `gen_random_uuid()` in every row.

@@ -9,11 +9,12 @@ use lc_sql_types::{Error, Result, bail, error};
 
 use super::Restore;
 use crate::context::Context;
-use crate::ddl::{check_first_regions, is_temporary, locality, lookup, names, namespace, text};
+use crate::ddl::{check_first_regions, locality, lookup, names, namespace, text};
 use crate::schema::{
-    Column, ConstraintKind, Header, Locality, Namespace, Object, Oid, PUBLIC, Relation, Table, ZoneConfig, encloses,
+    Column, ConstraintKind, Header, Locality, Namespace, Object, Oid, PUBLIC, RegionChange, Relation, Table,
+    ZoneConfig, clip, encloses, is_temporary,
 };
-use crate::session::{DatabaseChange, IS_RESTORING, RegionChange, State};
+use crate::session::{DatabaseChange, IS_RESTORING, State};
 
 /// Stands for the namespace of a restored table among the old oids.
 const NEW_NAMESPACE: Oid = Oid::MAX;
@@ -331,7 +332,7 @@ impl PartNames {
         if self.keeps_name && cx.schema.relation_in(namespace, old).is_none() && !self.taken.contains(old) {
             names::claim(cx, ObjectKind::Index, namespace, old)?;
         } else {
-            let suffix = names::clip(old.strip_prefix(&self.old_prefix).unwrap_or(old), SUFFIX_BYTES_MAX);
+            let suffix = clip(old.strip_prefix(&self.old_prefix).unwrap_or(old), SUFFIX_BYTES_MAX);
             name = names::for_relation(cx, &self.table, "", suffix)?;
             if self.taken.contains(&name) {
                 name = names::for_relation(cx, &self.table, "", &format!("{suffix}_{}", self.taken.len()))?;

@@ -13,7 +13,7 @@ use crate::access::{column_grant_id, held_by};
 use crate::bind::resolve_type;
 use crate::context::Context;
 use crate::ddl::find_relation;
-use crate::schema::{Object, Oid};
+use crate::schema::{Object, Oid, find_column};
 use crate::session::DatabaseInfo;
 
 /// Half of the space that a user or role has.
@@ -79,7 +79,7 @@ impl Target {
         for (privilege, names) in &statement.of_columns {
             cx.txn.require_format(Format::Level15, "a privilege on a column")?;
             for name in names {
-                let column = &object.columns()[crate::ddl::find_column(self.name(), object.columns(), name)?];
+                let column = &object.columns()[find_column(self.name(), object.columns(), name)?];
                 add(column_grant_id(object.header(), column.id), privileges(privilege.as_slice(), "column", all)?);
             }
         }

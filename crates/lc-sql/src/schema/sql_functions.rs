@@ -5,8 +5,7 @@ use std::sync::{Arc, LazyLock};
 use lc_sql_syntax::ast::ParameterMode;
 use lc_sql_types::{Signature, Type, Volatility};
 
-use super::{PG_CATALOG, SYSTEM_OWNER};
-use crate::schema::{Body, Function, Header, Oid, Parameter};
+use crate::schema::{Body, Function, Header, Oid, PG_CATALOG, Parameter, SYSTEM_OWNER};
 
 /// Above the oids of the functions that are written in Rust.
 const FIRST_OID: Oid = 14_000;

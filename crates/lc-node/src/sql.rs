@@ -55,7 +55,7 @@ impl SqlNode {
 
     /// Whether this node was removed from its cluster.
     pub fn is_removed(&self) -> bool {
-        self.0.control_plane.removal.why().is_some()
+        self.0.control_plane.removal.is_known()
     }
 
     /// The catalogue as this node knows it.

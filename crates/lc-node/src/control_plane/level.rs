@@ -39,7 +39,7 @@ pub(super) async fn raise(node: Arc<Node>) {
 pub(crate) async fn wait_if_alone(node: &Node) {
     let control_plane = &node.control_plane;
     let is_alone = control_plane.founds_alone(&node.config) && node.known().peers.is_empty();
-    if is_alone && !control_plane.is_doubtful() && control_plane.removal.why().is_none() {
+    if is_alone && !control_plane.is_doubtful() && !control_plane.removal.is_known() {
         wait_for_level(node, START, || Level::NEWEST).await;
     }
 }

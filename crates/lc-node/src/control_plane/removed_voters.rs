@@ -49,7 +49,7 @@ pub(super) async fn watch(node: Arc<Node>) {
         }
         let is_confirmed = control_plane.has_place(&catalogue) && !control_plane.is_doubtful();
         let is_stuck = is_confirmed
-            && control_plane.removal.why().is_none()
+            && !control_plane.removal.is_known()
             && is_last_of_two(&catalogue, &voters, me)
             && !removed.iter().any(|other| relay::is_reachable(&node, *other));
         if !is_stuck {

@@ -24,7 +24,7 @@ pub(super) async fn watch(node: Arc<Node>) {
         let waits = has_bad_disk && status.leader == Some(status.me) && status.applied < status.last_index;
         let waiting_at = waits.then_some(status.applied);
         // A removed leader has no lease either, but the change of voters may need its vote.
-        let may_resign = status.leader == Some(status.me) && node.control_plane.removal.why().is_none();
+        let may_resign = status.leader == Some(status.me) && !node.control_plane.removal.is_known();
         let has_resigned = may_resign && node.member.read().has_given_up_lease();
         let is_stuck = has_resigned || waits && waiting_at == was_waiting_at;
         was_waiting_at = waiting_at;

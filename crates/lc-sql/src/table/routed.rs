@@ -1,7 +1,6 @@
 //! The writer of a partitioned table. It passes each row to the writer of its leaf, and locks a leaf at its first row.
 
 use std::borrow::Cow;
-use std::collections::btree_map::Entry;
 use std::mem;
 use std::sync::Arc;
 
@@ -74,12 +73,11 @@ impl Writer {
         table: &Arc<Table>,
         work: impl FnOnce(&mut Context, &mut Writer, &ColumnOrder) -> Result<T>,
     ) -> Result<T> {
-        let opened = (!self.leaves.contains_key(&table.oid)).then(|| self.open_leaf(cx, table)).transpose()?;
-        let Leaf { writer, order } = match (self.leaves.entry(table.oid), opened) {
-            (Entry::Vacant(entry), Some(leaf)) => entry.insert(leaf),
-            (Entry::Occupied(entry), _) => entry.into_mut(),
-            _ => return Err(Error::internal("a partition has no writer")),
-        };
+        if !self.leaves.contains_key(&table.oid) {
+            let leaf = self.open_leaf(cx, table)?;
+            self.leaves.insert(table.oid, leaf);
+        }
+        let Leaf { writer, order } = self.leaves.get_mut(&table.oid).expect("just opened");
         mem::swap(&mut self.queue, &mut writer.queue);
         let outcome = work(cx, writer, order);
         mem::swap(&mut self.queue, &mut writer.queue);

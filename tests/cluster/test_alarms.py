@@ -109,3 +109,11 @@ def test_a_drill_counts_refused_clients_and_only_acknowledged_writes(cluster: Cl
     report = json.loads(drill.result().stdout)
     assert "orders" not in [table["table"] for table in report["would_have_lost"]["tables"]]
     assert report["failed_commands"]["orders"] >= refused > 0
+
+
+def test_a_drill_is_refused_for_a_table_that_only_its_region_stores(cluster: Cluster) -> None:
+    cluster.cli("table", "create", "payroll", "--home", "eu-west", "--placement", "eu-west")
+    drill = ("drill", "region-loss", "eu-west", "--dry-run")
+    refused = cluster.run(*drill)
+    assert refused.returncode != 0 and "payroll because of failover=manual" in refused.stderr
+    cluster.cli(*drill, "--accept-stop")

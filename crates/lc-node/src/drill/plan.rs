@@ -52,10 +52,10 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
     if !away.is_empty() {
         return Err(conflict(format!("a drill requires every node to be reachable; unreachable: {}", away.join(", "))));
     }
-    let with_primary: Vec<(&Arc<Table>, String)> = tables
+    let mut with_primary: Vec<(&Arc<Table>, String)> = tables
         .iter()
         // A partitioned table has keys only in its partitions.
-        .filter(|table| table.is_held_in(&node.config.region) && !table.policy.residency.is_partitioned)
+        .filter(|table| !table.policy.residency.is_partitioned)
         .filter_map(|table| Some((table, key_executed_in(&tables, table, region)?)))
         .collect();
     let topology = node.topology();
@@ -66,6 +66,8 @@ pub(super) fn plan(node: &Arc<Node>, region: &str, for_ms: u64, accept_stop: boo
         let remedy = "change these dials, or accept the outage (accept_stop)";
         return Err(conflict(format!("writes would stop during the drill: {stops}; {remedy}")));
     }
+    // This node can try writes only on the tables that its region stores.
+    with_primary.retain(|(table, _)| table.is_held_in(&node.config.region));
     let of_table = |(table, _): &(&Arc<Table>, String)| DrilledTable {
         table: table.name.clone(),
         takes_over: goes_on(table),

@@ -286,6 +286,6 @@ impl State {
             return Ok(());
         }
         Err(error!(INSUFFICIENT_PRIVILEGE, "permission denied: this {command} changes where data is stored")
-            .with_hint("Like `lightcone table alter`, it needs the rule right:admin."))
+            .with_hint("It needs the rule right:admin, which `lightcone user set NAME right:admin` gives."))
     }
 }

@@ -65,7 +65,8 @@ impl Node {
         let policy = Policy { placement: standing.placement.clone(), ..dials.clone() };
         let (measured, topology) = (self.measured(name, &policy), self.topology());
         let mut explanation = explain_towards(&policy, standing.target.as_ref(), &topology, &measured);
-        if !policy.hash_tags && policy.placement != Placement::Everywhere && name != DEFAULT_TABLE {
+        let has_tagged_keys = name != DEFAULT_TABLE && lc_policy::sql_database(name).is_none();
+        if !policy.hash_tags && policy.placement != Placement::Everywhere && has_tagged_keys {
             explanation.warnings.push(format!(
                 "keys that begin with {{{name}}}: are in the default table and ignore this placement; `lightcone table alter {name} --hash-tags on` moves them here"
             ));

@@ -343,7 +343,7 @@ fn invitation(answer: &Value, region: &str, endpoint: &EndpointOptions) -> Resul
          --link-address IP:PORT\n\n\
          DIR is the directory for its configuration and data. IP:PORT is the address at which other nodes \
          reach it (UDP); a hostname also works.\n\
-         For clients and operators on other machines, add --resp 0.0.0.0:6379 --http 0.0.0.0:8379.\n\
+         For clients and operators on other machines, add --sql 0.0.0.0:5432 --resp 0.0.0.0:6379 --http 0.0.0.0:8379.\n\
          {undo}",
         endpoint.at
     ))

@@ -37,7 +37,7 @@ impl Dependencies {
     /// Unpacks them into a checkout that has built nothing with this profile yet. If the dependencies have changed,
     /// the newest archive is used, and cargo compiles only the crates that differ.
     pub fn restore(&self) {
-        if !self.folder.join(FINGERPRINTS).exists()
+        if !self.folder.join(PACKAGES).exists()
             && !self.archive.unpack(&self.folder)
             && let Some(older) = self.archive.newest_sibling()
         {
@@ -78,32 +78,15 @@ fn quoted<'a>(block: &'a str, key: &str) -> Option<&'a str> {
     block.lines().find_map(|line| line.strip_prefix(key)?.strip_prefix(" = \"")?.strip_suffix('"'))
 }
 
-/// Fingerprints, what build scripts left, and compiled crates of these packages, seen from cargo's folder. Cargo ends all their names with the same hash.
+/// The folders of these packages, seen from cargo's folder.
 fn entries(folder: &Path, packages: &HashSet<&str>) -> Vec<PathBuf> {
-    let names = |inside: &str| -> Vec<String> {
-        let found = std::fs::read_dir(folder.join(inside)).into_iter().flatten().flatten();
-        found.filter_map(|entry| entry.file_name().into_string().ok()).collect()
-    };
-    let fingerprints: Vec<String> = names(FINGERPRINTS).into_iter().filter(|name| is_of(name, packages)).collect();
-    let hashes: HashSet<&str> = fingerprints.iter().filter_map(|name| Some(name.rsplit_once('-')?.1)).collect();
-    let compiled = names("deps").into_iter().filter(|name| {
-        let stem = name.split('.').next().unwrap_or(name);
-        stem.rsplit_once('-').is_some_and(|(_, hash)| hashes.contains(hash))
-    });
-    let compiled: Vec<PathBuf> = compiled.map(|name| Path::new("deps").join(name)).collect();
-    let scripts = names("build").into_iter().filter(|name| is_of(name, packages));
-    let scripts: Vec<PathBuf> = scripts.map(|name| Path::new("build").join(name)).collect();
-    let fingerprints = fingerprints.iter().map(|name| Path::new(FINGERPRINTS).join(name));
-    fingerprints.chain(compiled).chain(scripts).collect()
+    let found = std::fs::read_dir(folder.join(PACKAGES)).into_iter().flatten().flatten();
+    let names = found.filter_map(|entry| entry.file_name().into_string().ok());
+    names.filter(|name| packages.contains(name.as_str())).map(|name| Path::new(PACKAGES).join(name)).collect()
 }
 
-/// `name` is a package's name, a dash and a hash.
-fn is_of(name: &str, packages: &HashSet<&str>) -> bool {
-    name.rsplit_once('-').is_some_and(|(package, _)| packages.contains(package))
-}
-
-/// The files by which cargo judges whether something is fresh.
-const FINGERPRINTS: &str = ".fingerprint";
+/// Here cargo has a folder for each package, with its fingerprints and all that was compiled of it.
+const PACKAGES: &str = "build";
 
 #[cfg(test)]
 mod tests {
@@ -123,16 +106,7 @@ mod tests {
     #[test]
     fn nothing_that_was_made_of_our_own_sources_is_kept() {
         let folder = std::env::temp_dir().join(format!("lightcone-kept-{}", std::process::id()));
-        let made = [
-            ".fingerprint/serde-01/lib-serde",
-            ".fingerprint/lc-core-02/lib-lc_core",
-            "deps/libserde-01.rlib",
-            "deps/liblc_core-02.rlib",
-            "deps/serde-02",
-            "build/serde-03/output",
-            "build/lc-core-04/output",
-            "lightcone",
-        ];
+        let made = ["build/serde/01/out/libserde-01.rlib", "build/lc-core/02/out/liblc_core-02.rlib", "lightcone"];
         for file in made {
             let path = folder.join(file);
             std::fs::create_dir_all(path.parent().expect("a folder")).expect("create a directory");
@@ -140,6 +114,13 @@ mod tests {
         }
         let found = entries(&folder, &registered(LOCK));
         std::fs::remove_dir_all(&folder).expect("remove it again");
-        assert_eq!(found, [".fingerprint/serde-01", "deps/libserde-01.rlib", "build/serde-03"].map(PathBuf::from));
+        assert_eq!(found, [PathBuf::from("build/serde")]);
+    }
+
+    /// With another layout, each check would take a finished build for an empty one, and replace it.
+    #[test]
+    fn cargo_has_the_expected_layout() {
+        let program = std::env::current_exe().expect("this test's program");
+        assert!(program.ancestors().any(|folder| folder.ends_with(PathBuf::from(super::PACKAGES).join("xtask"))));
     }
 }

@@ -173,7 +173,7 @@ mod tests {
         let pair = set_cookie.to_str().expect("ASCII").split(';').next().expect("a pair");
         let mut last = LastRead::default();
         let mut read = |pair: &str, now_s| {
-            let line = HeaderValue::try_from(format!("name=Zoë; {pair}; x=1")).expect("a header");
+            let line = HeaderValue::from_bytes(format!("name=Zoë; {pair}; x=1").as_bytes()).expect("a header");
             cookies(None).read(&signer("shop", "a"), &HeaderMap::from_iter([(COOKIE, line)]), now_s, &mut last)
         };
         read(pair, 100);

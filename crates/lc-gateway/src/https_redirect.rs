@@ -56,7 +56,8 @@ fn location<B>(request: &Request<B>, https_port: u16) -> Option<HeaderValue> {
     let is_usual = authority.port_u16().is_none_or(|port| port == 80) || https_port == 443;
     let port = if is_usual { String::new() } else { format!(":{https_port}") };
     let path = request.uri().path_and_query().map(|it| it.as_str()).filter(|path| path.starts_with('/'));
-    HeaderValue::try_from(format!("https://{}{port}{}", authority.host(), path.unwrap_or("/"))).ok()
+    // A path need not be ASCII.
+    HeaderValue::from_bytes(format!("https://{}{port}{}", authority.host(), path.unwrap_or("/")).as_bytes()).ok()
 }
 
 const CONNECTIONS_MAX: usize = 256;
@@ -73,13 +74,18 @@ mod tests {
     fn the_location_has_the_host_and_the_path_of_the_request() {
         for (host, target, expected) in [
             ("shop.test", "/a?b=c", Some("https://shop.test/a?b=c")),
+            ("shop.test", "/zoë", Some("https://shop.test/zoë")),
             ("shop.test:80", "//other.test", Some("https://shop.test//other.test")),
             ("[::1]:8080", "*", Some("https://[::1]:8443/")),
             ("user@other.test", "/", None),
             ("", "/", None),
         ] {
             let request = Request::builder().uri(target).header("host", host).body(()).unwrap();
-            assert_eq!(location(&request, 8443).as_ref().map(|it| it.to_str().unwrap()), expected, "{host}");
+            assert_eq!(
+                location(&request, 8443).as_ref().map(|it| it.as_bytes()),
+                expected.map(str::as_bytes),
+                "{host}"
+            );
         }
     }
 }

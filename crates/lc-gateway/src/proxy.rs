@@ -229,7 +229,9 @@ impl Proxy {
     }
 
     fn redirect(&self, redirect: &Redirect, region: &str, inbound: &Inbound) -> Outcome {
-        let location = HeaderValue::try_from(format!("{}{}", redirect.origin(region), inbound.outbound.uri));
+        // A path need not be ASCII.
+        let location =
+            HeaderValue::from_bytes(format!("{}{}", redirect.origin(region), inbound.outbound.uri).as_bytes());
         let mut response = Response::new(Body::Full(Bytes::new()));
         *response.status_mut() = StatusCode::TEMPORARY_REDIRECT;
         response.headers_mut().insert(LOCATION, location.map_err(|_| Refusal::BadRequest)?);

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
-    PublicKeyData,
+    PKCS_ECDSA_P256_SHA256, PublicKeyData,
 };
 use webpki::EndEntityCert;
 
@@ -40,7 +40,7 @@ impl Authority {
         // The authority signs node certificates directly, without an intermediate one.
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        let key = KeyPair::generate().map_err(|e| not_made("generate the CA key", &e))?;
+        let key = KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|e| not_made("generate the CA key", &e))?;
         let certificate = params.self_signed(&key).map_err(|e| not_made("create the CA", &e))?;
         Ok(Authority { certificate_pem: certificate.pem(), issuer: Issuer::new(params, key) })
     }
@@ -88,7 +88,8 @@ impl Authority {
     /// # Errors
     /// `Certificate` if the key or certificate cannot be made.
     pub fn issue(&self, name: &NodeName) -> Result<NodeCertificate, Error> {
-        let key = KeyPair::generate().map_err(|e| not_made("generate the node's key", &e))?;
+        let key =
+            KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256).map_err(|e| not_made("generate the node's key", &e))?;
         Ok(NodeCertificate { certificate_pem: self.certify(name, None, &key)?, key_pem: key.serialize_pem() })
     }
 
@@ -173,7 +174,7 @@ mod tests {
     #[test]
     fn names_and_rights_that_a_request_wishes_for_are_not_granted() {
         let authority = Authority::generate("test").unwrap();
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut wish = CertificateParams::new(vec!["node-1.paris.lightcone".to_owned(), "paris".to_owned()]).unwrap();
         wish.distinguished_name.push(DnType::CommonName, "node-1.paris.lightcone");
         wish.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);

@@ -135,7 +135,7 @@ impl Display for Expr {
                 write!(f, "{}{}", name.to_ascii_uppercase(), around("(", precision, ")"))
             }
             E::Unary { op, operand } if matches!(op.as_str(), "-" | "+" | "~") => write!(f, "{op} {}", term(operand)),
-            E::Unary { op, operand } => write!(f, "OPERATOR({}) {}", symbol(op), term(operand)),
+            E::Unary { op, operand } => write!(f, "OPERATOR({}) {}", qualified(op), term(operand)),
             E::Binary { op, left, right } => write!(f, "{} {} {}", term(left), symbol(op), term(right)),
             E::And(terms) => joined(terms.iter().map(term), " AND ").fmt(f),
             E::Or(terms) => joined(terms.iter().map(term), " OR ").fmt(f),
@@ -362,6 +362,15 @@ impl Display for Join {
     }
 }
 
-fn symbol(op: &str) -> &str {
-    crate::ast::split_operator(op).1
+/// An operator with its schema, if the text has named one.
+fn qualified(op: &str) -> String {
+    match crate::ast::split_operator(op) {
+        (Some(schema), symbol) => format!("{}.{symbol}", quoted(schema)),
+        (None, symbol) => symbol.to_owned(),
+    }
+}
+
+/// An operator between its operands.
+fn symbol(op: &str) -> String {
+    if op.contains('.') { format!("OPERATOR({})", qualified(op)) } else { op.to_owned() }
 }

@@ -42,3 +42,8 @@ SELECT 'cat' OPERATOR(public.%) 'cat', 'cat' OPERATOR(public.%) ANY (ARRAY['dog'
 SELECT 1 OPERATOR(nowhere.+) 1;
 SELECT 1 OPERATOR(bare.+) 1;
 SELECT OPERATOR(bare.-) 1;
+CREATE VIEW bare.alike AS SELECT 'cat'::text OPERATOR(public.%) 'cats'::text AS is_alike;
+SELECT pg_get_viewdef('bare.alike');
+ALTER SCHEMA public RENAME TO renamed;
+SELECT * FROM bare.alike;
+ALTER SCHEMA renamed RENAME TO public;

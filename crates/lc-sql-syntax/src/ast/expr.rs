@@ -309,7 +309,7 @@ fn first_column_name(query: &Query) -> Option<&str> {
 }
 
 /// The schema of `OPERATOR(schema.symbol)`, unless it is `pg_catalog`, and the symbol. An operator's symbol and operands
-/// identify it, so the binder only checks the schema, and the printer leaves it out.
+/// identify it, so the binder only checks the schema.
 pub fn split_operator(op: &str) -> (Option<&str>, &str) {
     op.rsplit_once('.').map_or((None, op), |(schema, symbol)| (Some(schema), symbol))
 }

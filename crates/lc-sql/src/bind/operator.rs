@@ -25,6 +25,10 @@ impl Binder<'_, '_> {
     /// An operator's symbol. Outside `pg_catalog`, only the schema of an extension has operators.
     pub(super) fn symbol<'o>(&self, op: &'o str, pos: u32) -> Result<&'o str> {
         let (Some(name), symbol) = ast::split_operator(op) else { return Ok(op) };
+        // The schema in stored text was checked with its definition, and may have been renamed since.
+        if self.is_stored || !self.views.is_empty() {
+            return Ok(symbol);
+        }
         let schema = &self.cx.schema;
         match schema.find_namespace(name) {
             None => Err(error!(INVALID_SCHEMA_NAME, "schema \"{name}\" does not exist").at(pos)),

@@ -1,6 +1,6 @@
 //! Operators and conditional expressions.
 
-use lc_sql_syntax::ast::{Call, Expr, ExprKind, Literal, Name, Quantifier, Query, Subscript, TypeName};
+use lc_sql_syntax::ast::{Call, Expr, ExprKind, Literal, Name, Quantifier, Query, Subscript, TypeName, split_operator};
 use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Result, Type, Value, resolve_operator};
 
@@ -42,7 +42,7 @@ impl Printer<'_> {
     fn combine(&mut self, expr: &Expr, mut terms: Vec<Term>) -> Result<Term> {
         let test = |text| self.compound(text, Type::BOOL, Form::Operator(0));
         Ok(match &expr.kind {
-            ExprKind::Unary { op, .. } | ExprKind::Binary { op, .. } => self.operator(op, terms),
+            ExprKind::Unary { op, .. } | ExprKind::Binary { op, .. } => self.operator(split_operator(op).1, terms),
             ExprKind::And(_) => self.connect(Form::And, terms),
             ExprKind::Or(_) => self.connect(Form::Or, terms),
             ExprKind::Not(_) => self.negate(&terms[0]),
@@ -63,7 +63,7 @@ impl Printer<'_> {
                 self.connect(if *negated { Form::And } else { Form::Or }, both)
             }
             ExprKind::Quantified { op, quantifier, .. } => {
-                self.quantified(terms.remove(0), op, *quantifier, terms.remove(0))
+                self.quantified(terms.remove(0), split_operator(op).1, *quantifier, terms.remove(0))
             }
             ExprKind::Array(_) => self.array(shared_type(&terms), terms),
             ExprKind::Row(_) => Term::new(format!("ROW({})", list(&terms)), Type::RECORD, Form::Closed),
@@ -258,6 +258,7 @@ impl Printer<'_> {
             ExprKind::Exists(_) => (format!("(EXISTS ({query}))"), Type::BOOL),
             ExprKind::ArrayQuery(_) => (format!("ARRAY({query})"), if ty == UNRESOLVED { ty } else { ty.array() }),
             ExprKind::QuantifiedQuery { op, quantifier, left, .. } => {
+                let op = split_operator(op).1;
                 let left = match &left.kind {
                     ExprKind::Row(fields) if fields.len() > 1 => format!("({})", list(&self.exprs(fields)?)),
                     _ => {

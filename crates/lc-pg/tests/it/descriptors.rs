@@ -194,7 +194,7 @@ fn at_level_14_only_the_indexes_with_corrected_functions_become_invalid() {
     let mut database = Database::new(
         Format::Level14,
         "CREATE TABLE t (id int, name text); CREATE INDEX i ON t (id) WHERE name <> 'b';
-         CREATE UNIQUE INDEX unchanged ON t (lower(name));
+         CREATE UNIQUE INDEX unchanged ON t (md5(name));
          INSERT INTO t SELECT n, 'a' || n FROM generate_series(1, 999) n UNION SELECT 0, 'b'",
     );
     database.replace("<>", "~*");
@@ -219,8 +219,12 @@ fn descriptors_are_stored_as_in_their_golden_files() {
     let mut database = Database::new(
         Format::Level14,
         "CREATE TABLE t (id int PRIMARY KEY, name text DEFAULT 'x' CHECK (name <> ''));
-         CREATE INDEX ON t (lower(name) DESC) WHERE id > 0; CREATE UNIQUE INDEX ON t (id) WHERE name ~ 'a'",
+         CREATE INDEX ON t (ltrim(name) DESC) WHERE id > 0; CREATE UNIQUE INDEX ON t (id) WHERE name ~ 'a'",
     );
+    // The file has `lower`. Unicode has changed since level 14, so a new index with that function would be invalid.
+    while database.is_stored("ltrim") {
+        database.replace("ltrim", "lower");
+    }
     golden("table_1", &database.stored().1);
 }
 

@@ -121,7 +121,7 @@ pub enum Command {
     ///
     /// Creates the tables that the cluster lacks. A restored cluster does not need this.
     RestoreTables(RestoreTablesOptions),
-    /// Copy a PostgreSQL database in, or keys from Redis, Valkey or an RDB file.
+    /// Copy data in from PostgreSQL, Redis, Valkey or an RDB file.
     ///
     /// From a running server, it can follow the writes until the cut-over. It verifies all rows or keys.
     Import(Box<lc_migration::ImportOptions>),

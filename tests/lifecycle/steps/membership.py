@@ -1,5 +1,6 @@
 """Adding and removing nodes and regions."""
 
+import json
 import re
 import shutil
 import socket
@@ -100,6 +101,10 @@ def restore_lost_disk(run: Run) -> None:
     """The archive has every write, so none is lost."""
     node = run.random.choice(only_anchor_nodes(run))
     invariants.archives_cover_the_present(run)
+    # After a restore onto spares, the archive also has the timelines of the former cluster.
+    timelines = json.loads(node.local_cli("restore-points", "--json", is_noted=False))["timelines"]
+    newest = max(timelines, key=lambda it: it["until_ms"] or 0)["cluster"]
+    source = ("--source-cluster", newest) if any(it["cluster"] != newest for it in timelines) else ()
     node.kill()
     run.shell.note(f"rm -r {node.directory / 'data'}")
     shutil.rmtree(node.directory / "data")
@@ -107,7 +112,7 @@ def restore_lost_disk(run: Run) -> None:
     config = node.directory / "node.toml"
     config.write_text(re.sub(r"(?ms)^\[shard\]$.*?(?=^\[|\Z)", "", config.read_text()))
     run.cluster.configure_shard(node, next((it for it in run.cluster.nodes if it.shard != node.shard), None))
-    node.local_cli("restore")
+    node.local_cli("restore", *source)
     other = next(other for other in run.cluster.select(shard=node.shard) if other != node)
     other.cli("region", "reinitialize-node", node.id)
     node.start(options=("--give-up-lost-writes",))

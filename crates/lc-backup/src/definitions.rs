@@ -86,7 +86,7 @@ pub struct Definitions {
 }
 
 impl Definitions {
-    /// The parts that a [plan](crate::plan) begins with.
+    /// The parts that a [plan](crate::plan()) begins with.
     pub fn found(&self) -> Found<'_> {
         Found { tables: &self.tables, access: &self.access, setup: &self.setup }
     }

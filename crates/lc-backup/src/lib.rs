@@ -4,7 +4,7 @@
 //! Out:   a [`Plan`] or a refusal; a store that a [`Replay`] has filled.
 //! Never: opens a file or a socket, or knows a running node.
 //! Proof: tests/it, and tests/backup with real processes.
-//! Start: [`plan`], then [`Replay`].
+//! Start: [`plan()`], then [`Replay`].
 
 mod databases;
 mod definitions;

@@ -57,7 +57,7 @@ impl LockName {
         LockName::key(StorageId::STATE.in_partition(partition), &[&[HOLDERS][..], &oid.to_be_bytes()].concat())
     }
 
-    /// The reverse of [`LockName::holders_of`].
+    /// The reverse of `LockName::holders_of`.
     pub fn awaited_object(&self) -> Option<u32> {
         let LockName::Key(id, key) = self else { return None };
         let oid = key.strip_prefix(&[HOLDERS]).filter(|_| id.base() == StorageId::STATE)?;
@@ -234,7 +234,7 @@ pub(crate) struct LockTable {
     wait_count: u64,
     /// The transactions whose entry is applied. They keep their locks until it is committed, but block nobody.
     applied: BTreeSet<Owner>,
-    /// The names from [`LockName::holders_of`] that exist.
+    /// The names from `LockName::holders_of` that exist.
     awaited_objects: Vec<LockName>,
     /// The locks on rows that large transactions keep in files.
     spilled: BTreeMap<Owner, Spilled>,
@@ -456,7 +456,7 @@ pub(crate) fn deadlock() -> Error {
     Error::new(SqlState::DEADLOCK_DETECTED, "deadlock detected")
 }
 
-/// The first byte of the names from [`LockName::holders_of`].
+/// The first byte of the names from `LockName::holders_of`.
 const HOLDERS: u8 = b'h';
 /// The same for [`LockName::all_keys_of`].
 const ALL_KEYS: u8 = b'k';

@@ -71,7 +71,7 @@ impl Notifier {
         life_of(head.as_ref()).1.is_some_and(|end_ms| end_ms <= entry.hlc.ms()).then(|| key.clone())
     }
 
-    /// Like [`Member::expired_key`], for all ops of this node's current write, which has already changed the rows.
+    /// Like [`Notifier::expired_key`], for all ops of this node's current write, which has already changed the rows.
     pub(super) fn expired_before_own(&self, records: &Records, entry: &Entry) -> Vec<Bytes> {
         if !self.notices.tell_anything() || self.removes_ended {
             return Vec::new();

@@ -158,7 +158,7 @@ impl Records {
         }
     }
 
-    /// Whether [`Member::read_pinned_rows`] would have to wait. Starts fetching its rows.
+    /// Whether [`Records::read_pinned_rows`] would have to wait. Starts fetching its rows.
     pub(crate) fn are_pinned_rows_cold(&self, tables: &Tables) -> bool {
         self.is_remote && !without_waiting(|| self.read_pinned_rows(tables)).1.is_empty()
     }

@@ -715,11 +715,17 @@ impl<'a> Txn<'a> {
     }
 
     fn emit_delete(&mut self, key: &[u8]) -> Result<(), Error> {
-        let (head, mut resets) = (View::new(self.rows, 0, 0).stored_head(key)?.unwrap_or_default(), Vec::new());
-        self.collect_resets(key, &head, &mut resets)?;
-        self.emit(Op::Delete { key: Bytes::copy_from_slice(key), resets })?;
+        let (op, head) = self.plan_deletion(key)?;
+        self.emit(op)?;
         self.note_expiry(key, &head);
         Ok(())
+    }
+
+    /// The op that deletes a key, and the head that it removes.
+    fn plan_deletion(&self, key: &[u8]) -> Result<(Op, Head), Error> {
+        let (head, mut resets) = (View::new(self.rows, 0, 0).stored_head(key)?.unwrap_or_default(), Vec::new());
+        self.collect_resets(key, &head, &mut resets)?;
+        Ok((Op::Delete { key: Bytes::copy_from_slice(key), resets }, head))
     }
 
     /// All increments under a key, expired or not.

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_crdt::{Op, apply_op};
 
 use super::Txn;
-use crate::{Error, View};
+use crate::Error;
 
 impl Txn<'_> {
     /// Adds the mark of [`lc_crdt::Entry::is_slot_move`], unless the entry is empty.
@@ -16,9 +16,7 @@ impl Txn<'_> {
 
     /// Deletes a key that has no other writer, and so needs no eviction marker. Its global copy is a key of its own.
     pub fn delete_moved(&mut self, key: &[u8]) -> Result<(), Error> {
-        let (head, mut resets) = (View::new(self.rows, 0, 0).stored_head(key)?.unwrap_or_default(), Vec::new());
-        self.collect_resets(key, &head, &mut resets)?;
-        let op = Op::Delete { key: Bytes::copy_from_slice(key), resets };
+        let (op, _) = self.plan_deletion(key)?;
         apply_op(self.rows, &self.stamp, &op)?;
         self.ops.push(op);
         Ok(())

@@ -20,6 +20,7 @@ mod serving;
 pub(crate) mod tests;
 
 pub use driver::Unreleased;
+pub(super) use driver::wait_for_rows;
 use runtime::NodeRuntime;
 
 /// Runs the operations of one client, whatever its protocol. Start at [`Connection::step`]. Dropping the connection

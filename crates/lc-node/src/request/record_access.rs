@@ -1,5 +1,5 @@
 //! Reads and writes of records for admin requests and background tasks. If the rows are in a bucket, or a long
-//! write has locked them, they wait without the node's lock, and run again.
+//! write has locked them, they block on the driver's wait without the node's lock, and run again.
 
 use std::time::Duration;
 
@@ -8,7 +8,9 @@ use lc_db::{Caller, Error, Operation, Reply, Txn};
 use lc_journal::Position;
 use lc_member::{Attempts, Member, Wait, Write, Written};
 
+use super::connection::wait_for_rows;
 use crate::Node;
+use crate::blocking::block_on;
 
 impl Node {
     /// Runs `read`, which may be repeated. After a timeout its last, failed result is returned.
@@ -77,20 +79,16 @@ impl Node {
     fn until_available<T>(&self, mut run: impl FnMut() -> (T, Option<Wait>)) -> T {
         let mut began = None;
         loop {
-            let unlocked = self.slices.unlocked.subscribe();
+            let mut unlocked = self.slices.unlocked.subscribe();
             let (outcome, wait) = run();
-            let Some(wait) = wait else { return outcome };
-            let timeout = if matches!(wait, Wait::BucketRows(_)) { FETCH_TIMEOUT } else { LOCK_TIMEOUT };
-            let deadline = *began.get_or_insert_with(|| self.now()) + timeout;
-            if self.now() >= deadline || self.is_stopping() {
+            let Some(mut wait) = wait else { return outcome };
+            let (now, is_fetch) = (self.now(), matches!(wait, Wait::BucketRows(_)));
+            let deadline = *began.get_or_insert(now) + if is_fetch { FETCH_TIMEOUT } else { LOCK_TIMEOUT };
+            if now >= deadline || self.is_stopping() {
                 return outcome;
             }
-            crate::run_blocking(|| match wait {
-                Wait::BucketRows(fetches) => {
-                    fetches.iter().for_each(|fetch| fetch.wait_for(deadline.saturating_sub(self.now())));
-                }
-                _ => self.slices.wait_for_unlock(&unlocked, UNLOCK_WAIT_MAX),
-            });
+            let until = if is_fetch { deadline } else { now + UNLOCK_WAIT_MAX };
+            block_on(wait_for_rows(&mut wait, Some(&mut unlocked)), || until.saturating_sub(self.now()));
         }
     }
 }

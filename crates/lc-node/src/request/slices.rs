@@ -7,7 +7,7 @@ use std::time::Duration;
 use lc_core::NodeId;
 use lc_crdt::Entry;
 use lc_member::{EntryBatch, LongJob, LongWrite, Member};
-use parking_lot::{Condvar, Mutex, RwLockWriteGuard};
+use parking_lot::RwLockWriteGuard;
 use tokio::sync::watch;
 
 use crate::Node;
@@ -19,23 +19,13 @@ pub(crate) struct Slices {
     pub wakeup: Wakeup,
     /// Changes whenever keys have been unlocked.
     pub unlocked: watch::Sender<()>,
-    /// The same signal for threads.
-    unlocked_threads: (Mutex<()>, Condvar),
 }
 
 impl Slices {
-    /// Blocks until keys have been unlocked since `seen` subscribed, or until the timeout.
-    pub(crate) fn wait_for_unlock(&self, seen: &watch::Receiver<()>, timeout: Duration) {
-        let (lock, signal) = &self.unlocked_threads;
-        signal.wait_while_for(&mut lock.lock(), |()| matches!(seen.has_changed(), Ok(false)), timeout);
-    }
-
     /// Call after the member has been changed.
     pub(crate) fn notify(&self, member: &mut Member) {
         if member.take_unlocked() {
             self.unlocked.send_replace(());
-            let _no_waiter_is_checking = self.unlocked_threads.0.lock();
-            self.unlocked_threads.1.notify_all();
         }
         if member.has_slices() {
             self.wakeup.urgent();

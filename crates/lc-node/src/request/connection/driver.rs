@@ -130,18 +130,11 @@ impl Connection {
                     slot.wait(deadline.saturating_sub(now)).await;
                 }
             }
-            Some(Wait::LockedKey | Wait::Snapshot) => {
-                if let Some(unlocked) = &mut self.driver.unlocked {
-                    let _ = timeout(RETRY_AFTER, unlocked.changed()).await;
-                }
+            Some(wait @ (Wait::LockedKey | Wait::Snapshot)) => {
+                let _ = timeout(RETRY_AFTER, wait_for_rows(wait, self.driver.unlocked.as_mut())).await;
             }
-            Some(Wait::BucketRows(fetches)) => {
-                let all = async {
-                    for fetch in fetches {
-                        fetch.await;
-                    }
-                };
-                if timeout(FETCH_TIMEOUT, all).await.is_err() {
+            Some(wait @ Wait::BucketRows(_)) => {
+                if timeout(FETCH_TIMEOUT, wait_for_rows(wait, None)).await.is_err() {
                     self.request.fetch_timed_out();
                 }
             }
@@ -197,6 +190,18 @@ impl Connection {
     pub(crate) async fn durable_vector(&mut self, seen: &VersionVector) -> Result<VersionVector, Error> {
         let vector = self.run(|it| Ok(it.request.session_vector(&it.runtime.member(), seen))).await;
         self.release(vector).await?
+    }
+}
+
+/// Returns once the rows of a [`Wait::BucketRows`] are fetched, or else once keys have been unlocked since `unlocked`
+/// subscribed. The caller sets the timeout. Needs no async runtime, and is safe to cancel.
+pub(crate) async fn wait_for_rows<T>(wait: &mut Wait<T>, unlocked: Option<&mut watch::Receiver<()>>) {
+    if let Wait::BucketRows(fetches) = wait {
+        for fetch in fetches {
+            fetch.await;
+        }
+    } else if let Some(unlocked) = unlocked {
+        let _ = unlocked.changed().await;
     }
 }
 

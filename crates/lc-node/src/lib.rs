@@ -54,7 +54,7 @@ pub use request::changes;
 pub use request::clients::{ClientExcess, ClientInfo};
 pub use request::connection::{Connection, Unreleased};
 pub use request::waiting::Hold;
-pub use restored::{Draft, Restored, Target, discard_draft};
+pub use restored::{Draft, Restored, Target, discard_draft, home_of_lock};
 pub use routing::Locator;
 pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,

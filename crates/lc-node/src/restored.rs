@@ -14,7 +14,7 @@ use lc_catalogue::{Edition, Origin, Provenance, Restore, RestorePlan, RestoredWr
 use lc_core::{NodeId, ReplicaId, VersionVector};
 use lc_env::encryption::Keys;
 use lc_env::{Disk, RealDisk};
-use lc_policy::{Shard, Table, Tables, Writers};
+use lc_policy::{Home, Shard, Table, Tables, Writers};
 use lc_store::Store;
 
 use crate::control_plane::RESTORED_TABLES;
@@ -211,12 +211,15 @@ impl Draft {
     }
 }
 
+/// The region that a locked key names as its home. `None` unless its table takes the home from a segment of the key.
+pub fn home_of_lock<'a>(tables: &'a Tables, key: &'a [u8]) -> Option<&'a [u8]> {
+    let Writers::Home(home @ Home::Segment(_)) = &tables.of_key(key).policy.writers else { return None };
+    home.of_key(key)
+}
+
 /// Only the primary in a key's home can finish its transaction.
 fn locking_regions(locked: &[Vec<u8>], tables: &Tables, target: &Target<'_>) -> Result<BTreeSet<String>, Error> {
-    let is_home = |region: &str, key: &Vec<u8>| match &tables.of_key(key).policy.writers {
-        Writers::Home(home @ lc_policy::Home::Segment(_)) => home.of_key(key) == Some(region.as_bytes()),
-        _ => false,
-    };
+    let is_home = |region: &str, key: &[u8]| home_of_lock(tables, key) == Some(region.as_bytes());
     let is_left_out =
         |it: &&String| !target.awaited.contains(*it) && ![target.region, target.in_place_of].contains(&&***it);
     let left_out = target.provenance.regions.iter().filter(is_left_out);

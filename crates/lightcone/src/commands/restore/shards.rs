@@ -12,7 +12,6 @@ use lc_env::{Clock, RealClock};
 use lc_node::archive::Reached;
 use lc_node::growth::standby::Divided;
 use lc_node::{Draft, Shard};
-use lc_policy::{Home, Writers};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -293,8 +292,8 @@ impl Planner<'_> {
         }
         let (period, tables) = ((self.cut.complete_ms, self.cut.before_ms), tables.in_force());
         let of_lock = |(key, from_ms, until_ms): (&[u8], u64, u64)| {
-            let Writers::Home(home @ Home::Segment(_)) = &tables.of_key(key).policy.writers else { return None };
-            let region = left_out.iter().find(|region| Some(region.as_bytes()) == home.of_key(key))?;
+            let home = lc_node::home_of_lock(&tables, key)?;
+            let region = left_out.iter().find(|region| region.as_bytes() == home)?;
             Some(Locked { region: (*region).clone(), from_ms, until_ms })
         };
         Ok(survey(self.store, found, period, BTreeMap::new()).await?.0.locks().filter_map(of_lock).collect())

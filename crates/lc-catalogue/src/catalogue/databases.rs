@@ -105,7 +105,7 @@ impl Catalogue {
         oid: u32,
         change: &DatabaseChange,
     ) -> Result<Done, Refused> {
-        let (table, before) = (sql_table(name), self.database(name));
+        let before = self.database(name);
         let after = match (change, before.clone().filter(|known| known.oid == oid)) {
             (DatabaseChange::Create { owner, policy, settings }, None) => {
                 check_settings_size(settings)?;
@@ -127,18 +127,26 @@ impl Catalogue {
             (DatabaseChange::Seal(entries), Some(_)) => {
                 return Ok(Done { changed: self.seal(entries), outcome: Outcome::Noted });
             }
-            (DatabaseChange::MoveBegins(_) | DatabaseChange::DatedMoveBegins(..), Some(known))
-                if known.state == Open =>
-            {
-                Some(with_move(known, self.partitions_of_database(name), change))
+            (DatabaseChange::MoveBegins(numbers), Some(known)) if known.state == Open => {
+                Some(self.with_move(name, known, numbers, None))
+            }
+            (DatabaseChange::DatedMoveBegins(numbers, created_ms), Some(known)) if known.state == Open => {
+                Some(self.with_move(name, known, numbers, Some(*created_ms)))
             }
             (DatabaseChange::MovesEnded(count), Some(mut known)) if known.relocations.begun == *count => {
                 known.relocations.close(command.at_ms);
                 Some(known)
             }
-            (DatabaseChange::Settings(_) | DatabaseChange::Owner(_), Some(known)) => Some(described(known, change)?),
+            (DatabaseChange::Settings(settings), Some(known)) => {
+                check_settings_size(settings)?;
+                Some(Database { settings: settings.clone(), ..known })
+            }
+            (DatabaseChange::Owner(owner), Some(known)) => {
+                names::check_text("owner", owner, limits::ACTOR_BYTES_MAX)?;
+                Some(Database { owner: owner.clone(), ..known })
+            }
             (DatabaseChange::Settings(_) | DatabaseChange::AddPartition { .. }, _) => {
-                return Err(Refused::NoSuchTable { table: names::shown(&table) });
+                return Err(Refused::NoSuchTable { table: names::shown(&sql_table(name)) });
             }
             (DatabaseChange::Drop, Some(known)) if known.state == Open => Some(self.as_dropped(name, known, command)),
             (DatabaseChange::Deleted { everywhere }, Some(known))
@@ -152,11 +160,15 @@ impl Catalogue {
         if let (DatabaseChange::Settings(_), Some(restored)) = (change, &mut self.restored) {
             restored.has_own_setup |= after != before;
         }
-        match after {
-            _ if after == before => return Ok(Done::unchanged(Outcome::Noted)),
+        if after == before { Ok(Done::unchanged(Outcome::Noted)) } else { self.store_database(command, name, after) }
+    }
+
+    /// `None` removes the database's table.
+    fn store_database(&mut self, command: &Command, name: &str, database: Option<Database>) -> Result<Done, Refused> {
+        match database {
             Some(database) => _ = self.databases.insert(name.to_owned(), database),
             None => {
-                self.drop_sql_table(command, &table)?;
+                self.drop_sql_table(command, &sql_table(name))?;
                 self.forget_oldest_deleted();
             }
         }
@@ -169,6 +181,13 @@ impl Catalogue {
             (*placement != Placement::Everywhere).then(|| (number, placement.clone()))
         });
         restricted.collect()
+    }
+
+    fn with_move(&self, name: &str, mut database: Database, numbers: &[u8], created_ms: Option<u64>) -> Database {
+        let moved = self.partitions_of_database(name).filter(|it| numbers.contains(it));
+        moved.for_each(|number| database.relocations.begin(number, created_ms));
+        database.relocations.begun += 1;
+        database
     }
 
     fn as_dropped(&self, name: &str, mut database: Database, command: &Command) -> Database {
@@ -263,28 +282,6 @@ pub(super) fn check_no_database(table: &str, statement: &str) -> Result<(), Refu
         return Err(refused(table, &why));
     }
     sql_database(table).map_or(Ok(()), |_| Err(refused(table, &format!("this names a SQL database; use {statement}"))))
-}
-
-fn with_move(mut database: Database, partitions: impl Iterator<Item = u8>, change: &DatabaseChange) -> Database {
-    let (numbers, created_ms) = match change {
-        DatabaseChange::MoveBegins(numbers) => (numbers, None),
-        DatabaseChange::DatedMoveBegins(numbers, created_ms) => (numbers, Some(*created_ms)),
-        _ => return database,
-    };
-    partitions.filter(|it| numbers.contains(it)).for_each(|number| database.relocations.begin(number, created_ms));
-    database.relocations.begun += 1;
-    database
-}
-
-fn described(mut database: Database, change: &DatabaseChange) -> Result<Database, Refused> {
-    if let DatabaseChange::Settings(settings) = change {
-        check_settings_size(settings)?;
-        database.settings.clone_from(settings);
-    } else if let DatabaseChange::Owner(owner) = change {
-        names::check_text("owner", owner, limits::ACTOR_BYTES_MAX)?;
-        database.owner.clone_from(owner);
-    }
-    Ok(database)
 }
 
 fn check_settings_size(settings: &impl serde::Serialize) -> Result<(), Refused> {

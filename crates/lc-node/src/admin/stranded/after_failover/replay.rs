@@ -74,8 +74,8 @@ impl Replay {
             return Ok(self.skipped(obstacles(node, &entry, !self.over)?));
         };
         // An earlier attempt may have been executed without its acknowledgements. This one only waits for them.
-        let was_executed = node.read_records(|member| ReplayHistory::dot_of_reply(member, &request.reply_key));
-        let was_executed = was_executed.map_err(Refusal::unavailable)?.is_some() && request.has_own_id;
+        let reply_dot = |member: &Member| ReplayHistory::dot_of_reply(member, &request.reply_key);
+        let was_executed = request.has_own_id && node.read_records(reply_dot).map_err(Refusal::unavailable)?.is_some();
         let mut left_out = if was_executed { Vec::new() } else { failing(node, &entry)? };
         if left_out.is_empty() {
             left_out = obstacles(node, &entry, !self.over && !was_executed)?;

@@ -18,7 +18,7 @@ impl Catalogue {
 
     /// The time after which [`Catalogue::erasures`] has every erasure that began here, in Unix ms.
     pub fn erasures_listed_after_ms(&self) -> u64 {
-        let may_have_dropped = self.erasures.iter().map(Erasure::bytes_max).sum::<usize>() > BYTES_MAX / 2;
+        let may_have_dropped = total_bytes_max(&self.erasures) > BYTES_MAX / 2;
         if !may_have_dropped {
             return self.cluster().map_or(u64::MAX, |cluster| cluster.founded_ms);
         }
@@ -190,12 +190,16 @@ fn make_due(erasures: &mut [Erasure], at_ms: u64) {
     }
 }
 
+fn total_bytes_max<'a>(erasures: impl IntoIterator<Item = &'a Erasure>) -> usize {
+    erasures.into_iter().map(Erasure::bytes_max).sum()
+}
+
 /// Drops the oldest finished erasures until the rest fits. Purges early if unfinished ones take half of the space.
 fn fit(erasures: &mut Vec<Erasure>, at_ms: u64) -> Result<(), Refused> {
-    if erasures.iter().filter(|it| it.ended_ms.is_none()).map(Erasure::bytes_max).sum::<usize>() > BYTES_MAX / 2 {
+    if total_bytes_max(erasures.iter().filter(|it| it.ended_ms.is_none())) > BYTES_MAX / 2 {
         make_due(erasures, at_ms);
     }
-    while erasures.iter().map(Erasure::bytes_max).sum::<usize>() > BYTES_MAX {
+    while total_bytes_max(erasures.iter()) > BYTES_MAX {
         let Some(oldest) = erasures.iter().position(|erasure| erasure.ended_ms.is_some()) else {
             let right = format!("{} are unfinished; see `lightcone erase status`", erasures.len() - 1);
             return Err(Refused::Full { what: "another erasure".to_owned(), right });

@@ -25,7 +25,7 @@ pub(crate) fn run_blocking_if<T>(is_long: bool, run: impl FnOnce() -> T) -> T {
 /// Blocks until a future is ready, or no time is left. Unlike [`Handle::block_on`] it works on any thread, but the future
 /// must need no timers or sockets.
 pub(crate) fn block_on(future: impl Future<Output = ()>, time_left: impl Fn() -> Duration) {
-    let (sender, woken) = mpsc::channel();
+    let (sender, woken) = mpsc::sync_channel(1);
     let waker = Waker::from(Arc::new(Signal(sender)));
     // The calling task cannot yield here, so its budget must not hold the future back.
     let mut future = pin!(tokio::task::coop::unconstrained(future));
@@ -33,11 +33,11 @@ pub(crate) fn block_on(future: impl Future<Output = ()>, time_left: impl Fn() ->
     run_blocking(|| while is_pending() && woken.recv_timeout(time_left()).is_ok() {});
 }
 
-struct Signal(mpsc::Sender<()>);
+struct Signal(mpsc::SyncSender<()>);
 
 impl Wake for Signal {
     fn wake(self: Arc<Self>) {
-        // Sending fails if the wait has timed out, which does no harm.
-        let _ = self.0.send(());
+        // Sending fails if a signal is pending or the wait has timed out, which does no harm.
+        let _ = self.0.try_send(());
     }
 }

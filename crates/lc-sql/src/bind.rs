@@ -49,24 +49,23 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_sql_syntax::ast;
-use lc_sql_types::{Error, Result, Type, Value, bail, error};
+use lc_sql_types::{Error, Result, Type, bail, error};
 
 pub(crate) use coerce::{resolve_declared, resolve_type};
 pub(crate) use collation::{find_collation, resolve_collation};
 pub(crate) use region::ROUTINES;
-pub(crate) use row::RowExpr;
-pub(crate) use scope::Clause;
 use scope::{Level, Lockable};
 pub(crate) use security::parts_of_policy;
-pub(crate) use variables::{Names, Variable};
+pub(crate) use variables::resolve_variable_type;
 pub(crate) use view_target::simple_parts;
 
 use crate::access::Privileges;
 use crate::context::Context;
+use crate::expr::{Dependencies, Expr, Fields, Slot};
 use crate::memory::Reservation;
 use crate::plan::node::{Node, Subplan};
-use crate::plan::{Expr, Fields, Slot};
 use crate::schema::{ColumnId, Oid, View};
+use crate::state::Names;
 
 /// The deepest nesting, counted through views and CTEs. With `OPERATORS_MAX`, it limits the stack of later stages.
 const DEPTH_MAX: usize = 1200;
@@ -76,21 +75,6 @@ const OPERATORS_MAX: usize = 2000;
 
 /// PostgreSQL's limit for a select list and for a record.
 const COLUMNS_MAX: usize = 1664;
-
-/// The objects that a text names itself, without those that its views name.
-#[derive(Clone, Debug, Default)]
-pub(crate) struct Dependencies {
-    pub relations: BTreeSet<Oid>,
-    pub columns: BTreeSet<(Oid, ColumnId)>,
-    /// The tables whose primary key lets the query read columns that it does not group by.
-    pub primary_keys: BTreeSet<Oid>,
-    /// The calls of users' functions, each with its position and the function or its extension.
-    pub calls: Vec<(u32, Oid)>,
-    /// Those whose functions and operators it uses.
-    pub extensions: BTreeSet<Oid>,
-    /// The string literals that became values of other types, with their positions.
-    pub literals: Vec<(u32, Type, Value)>,
-}
 
 /// What a statement touches, also through views.
 #[derive(Default)]

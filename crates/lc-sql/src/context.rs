@@ -7,7 +7,7 @@ use lc_sql_types::{EnumLabel, Environment, Fields, Moment, Result, Style, Type, 
 
 use crate::memory::Reservation;
 use crate::schema::{Oid, Schema};
-use crate::{session, system};
+use crate::state::State;
 
 pub(crate) struct Context<'a> {
     pub txn: &'a Transaction,
@@ -15,7 +15,14 @@ pub(crate) struct Context<'a> {
     pub snapshot: Snapshot,
     /// Replaced by DDL, and by a statement that finds a newer schema after locking its tables.
     pub schema: Arc<Schema>,
-    pub session: &'a mut session::State,
+    pub session: &'a mut State,
+}
+
+/// The text of `regclass` and the other types that name an object. `system/names.rs` implements it.
+pub(crate) trait ObjectNames {
+    fn reg_input(&self, ty: Type, name: &str) -> Result<Oid>;
+    /// `None` if no object has the oid.
+    fn reg_output(&self, ty: Type, oid: Oid) -> Result<Option<String>>;
 }
 
 impl Context<'_> {
@@ -96,10 +103,10 @@ impl Environment for Context<'_> {
     }
 
     fn object_oid(&self, ty: Type, name: &str) -> Result<u32> {
-        system::reg_input(self, ty, name)
+        self.reg_input(ty, name)
     }
 
     fn object_name(&self, ty: Type, oid: u32) -> Result<Option<String>> {
-        system::reg_output(self, ty, oid)
+        self.reg_output(ty, oid)
     }
 }

@@ -45,15 +45,17 @@ pub(crate) mod zone;
 use lc_sql_syntax::ast::{AlterAction, Ddl, ObjectKind};
 use lc_sql_types::{Error, Result, SqlState, bail};
 
-pub(crate) use lookup::{find_relation, lock_tables, vacuum};
+pub(crate) use lookup::{lock_tables, vacuum};
 pub(crate) use namespace::{drop_at_commit, drop_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 pub(crate) use reindex::repair_index;
+pub(crate) use routine::BodyChecker;
 pub(crate) use routine::{find_changeable as find_routine, set_public};
 
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
 use crate::schema::Object;
+use crate::state::Use;
 
 /// `None` is the current user.
 fn named_owner(cx: &Context, name: &lc_sql_syntax::ast::RoleName) -> Option<String> {
@@ -187,7 +189,7 @@ fn save(cx: &mut Context, object: impl Into<Object>) -> Result<()> {
         access::note(cx, table, table.partitions, Use::Write);
     }
     if cx.schema.object(object.header().oid).is_none() {
-        crate::session::grant_defaults(cx, &object)?;
+        crate::grants::grant_defaults(cx, &object)?;
     }
     cx.session.schemas.write(cx.txn, &mut cx.schema, object.header().oid, Some(object))
 }

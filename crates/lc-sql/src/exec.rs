@@ -25,7 +25,7 @@ mod footprint;
 mod join;
 mod locked_rows;
 mod modify;
-mod rows;
+mod row_set;
 mod scan;
 mod sort;
 mod spill;
@@ -41,13 +41,12 @@ use lc_sql_types::{Result, Value};
 
 pub(crate) use footprint::Footprint;
 pub(crate) use locked_rows::LockedRows;
-use rows::Rows;
-pub(crate) use spill::{Spool, StoredRows};
 
 use crate::context::Context;
+use crate::expr::{Evaluator, Expr, Slot};
 use crate::memory::Reservation;
+use crate::plan::Program;
 use crate::plan::node::{Node, Step, Subplan};
-use crate::plan::{Expr, Program, Slot};
 use crate::schema::Oid;
 use crate::table::Writer;
 
@@ -144,15 +143,16 @@ impl Inputs<'_> {
     }
 }
 
-/// Evaluates an expression that has no slots, parameters or subqueries.
-pub(crate) fn evaluate(cx: &mut Context, expr: &Expr, row: &[Value]) -> Result<Value> {
-    Machine { cx, snapshot: &Snapshot::latest(), subplans: &[], vars: &mut Variables::default(), row }.eval(expr)
-}
+impl Evaluator for Context<'_> {
+    fn evaluate(&mut self, expr: &Expr, row: &[Value]) -> Result<Value> {
+        Machine { cx: self, snapshot: &Snapshot::latest(), subplans: &[], vars: &mut Variables::default(), row }
+            .eval(expr)
+    }
 
-/// Like [`evaluate`], with parameters in place of a row.
-pub(crate) fn evaluate_with(cx: &mut Context, expr: &Expr, parameters: &[Value]) -> Result<Value> {
-    let vars = &mut Variables { parameters: parameters.to_vec(), ..Variables::default() };
-    Machine { cx, snapshot: &Snapshot::latest(), subplans: &[], vars, row: &[] }.eval(expr)
+    fn evaluate_with(&mut self, expr: &Expr, parameters: &[Value]) -> Result<Value> {
+        let vars = &mut Variables { parameters: parameters.to_vec(), ..Variables::default() };
+        Machine { cx: self, snapshot: &Snapshot::latest(), subplans: &[], vars, row: &[] }.eval(expr)
+    }
 }
 
 impl Variables {
@@ -175,11 +175,6 @@ impl Machine<'_, '_> {
     fn tick(&mut self) -> Result<()> {
         self.vars.ticks = (self.vars.ticks + 1) % TICKS_PER_CHECK;
         if self.vars.ticks == 0 { self.cx.check_interrupts() } else { Ok(()) }
-    }
-
-    #[inline]
-    fn memory(&mut self) -> &mut Reservation {
-        self.vars.memory.get_or_insert_with(|| self.cx.reserve())
     }
 
     #[inline]

@@ -19,9 +19,7 @@
 
 mod access;
 mod choose;
-mod derivation;
 mod estimate;
-mod expr;
 mod finish;
 mod join;
 mod join_graph;
@@ -44,9 +42,7 @@ use lc_sql_txn::{Partitions, StorageId};
 use lc_sql_types::{Error, Result};
 
 pub(crate) use access::IndexShape;
-pub(crate) use derivation::Derivation;
 use estimate::Goal;
-pub(crate) use expr::{Callee, Expr, Fields, Op, Slot, Slots};
 pub(crate) use logic::simplify;
 use node::{Node, Step, Subplan, Usage};
 use parameters::Dependence;
@@ -55,6 +51,7 @@ use regions::{TableUse, Write};
 use selectivity::Estimator;
 
 use crate::context::Context;
+use crate::expr::{Slot, Slots};
 use crate::schema::Oid;
 use crate::statistics::Statistics;
 use crate::table::{router, rules};

@@ -24,6 +24,11 @@ pub(crate) struct Routine {
     pub call: Body,
 }
 
+/// The list of all routines. `system.rs` implements it, because many routines call the binder.
+pub(crate) trait Registry {
+    fn all() -> impl Iterator<Item = &'static Routine>;
+}
+
 impl Routine {
     /// A strict and stable function that any node can evaluate.
     pub const fn new(name: &'static str, arguments: &'static [Type], result: Type, call: Body) -> Routine {
@@ -58,16 +63,6 @@ impl Routine {
     /// The function is also called with NULL arguments.
     pub const fn lax(self) -> Routine {
         Routine { strict: false, ..self }
-    }
-
-    pub fn all() -> impl Iterator<Item = &'static Routine> {
-        crate::system::ROUTINES
-            .iter()
-            .chain(crate::system::TEXT_ROUTINES)
-            .chain(crate::system::UNUSED_ROUTINES)
-            .chain(crate::session::ROUTINES)
-            .chain(crate::sequence::ROUTINES)
-            .chain(crate::bind::ROUTINES)
     }
 
     /// The overloads of a name.

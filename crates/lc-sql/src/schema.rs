@@ -1,5 +1,6 @@
 //! The objects of a database: their descriptors, and lookups by oid and by name.
 
+mod bounds;
 mod cache;
 mod cluster;
 mod code;
@@ -17,12 +18,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use lc_sql_types::{Result, error};
+use lc_sql_types::{Fields, Result, error};
+use parking_lot::RwLock;
+
+use crate::opaque::Opaque;
 
 pub(crate) const PG_CATALOG: Oid = 11;
 /// The owner of the built-in objects.
 pub(crate) const SYSTEM_OWNER: &str = "default";
 
+pub(crate) use bounds::{Bounds, KeyTest, Pruning};
 pub use cache::SchemaCache;
 pub(crate) use cache::SchemaReader;
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
@@ -64,8 +69,27 @@ pub(crate) struct Schema {
     references: BTreeSet<(Oid, Oid)>,
     /// Partitioned tables, each with one of its partitions.
     parents: BTreeSet<(Oid, Oid)>,
-    pub rules: crate::table::RulesCache,
+    pub derived: Derived,
 }
+
+/// What has been computed from one version of the schema so far.
+#[derive(Default)]
+pub(crate) struct Derived {
+    fields: RwLock<BTreeMap<Oid, Fields>>,
+    bounds: RwLock<BTreeMap<Oid, Arc<Bounds>>>,
+    /// The bound expressions of tables and domains. `table/rules.rs` has their type.
+    pub rules: Opaque,
+}
+
+impl Clone for Derived {
+    /// A schema is cloned in order to be changed, so the clone starts empty.
+    fn clone(&self) -> Self {
+        Self::default()
+    }
+}
+
+/// The hidden key of a row. An update keeps it, unless the row moves to another partition.
+pub(crate) type RowId = u64;
 
 type Names = BTreeMap<Oid, BTreeMap<Arc<str>, Oid>>;
 
@@ -250,7 +274,7 @@ impl Schema {
 
     /// Adds, replaces or removes an object. The changes of a transaction can be applied in any order.
     fn set(&mut self, oid: Oid, object: Option<(Object, Bytes)>) {
-        self.rules = Default::default();
+        self.derived = Default::default();
         self.encoded.remove(&oid);
         if let Some(old) = self.objects.remove(&oid) {
             self.list(&old, false);

@@ -1,11 +1,9 @@
 //! `nextval` and the other functions of sequences.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_sql_txn::{LockMode, LockName, LockWait, SequenceState, Transaction};
 use lc_sql_types::{Result, Type, Value, bail};
-use serde::{Deserialize, Serialize};
 
 use crate::access::{self, Privileges};
 use crate::context::Context;
@@ -20,13 +18,6 @@ pub(crate) static ROUTINES: &[Routine] = &[
     Routine::new("currval", &[Type::REGCLASS], Type::INT8, currval).volatile(),
     Routine::new("lastval", &[], Type::INT8, lastval).volatile(),
 ];
-
-/// The values that a session has taken last.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct SequenceValues {
-    current: BTreeMap<Oid, i64>,
-    last: Option<Oid>,
-}
 
 /// The position of a sequence. Only the primary knows it.
 pub(crate) fn state(txn: &Transaction, sequence: &Sequence) -> Result<SequenceState> {

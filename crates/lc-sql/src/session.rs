@@ -3,71 +3,44 @@
 //! A statement is prepared, bound to parameters as a portal, and executed. After any error the caller calls
 //! [`Session::fail`]. A session that is not [pinned](Session::is_pinned) can continue on another node.
 
-mod activity;
 mod block;
 mod commands;
 mod confirmation;
 mod cursor;
 mod databases;
-mod engine;
-mod host;
 mod index_repair;
-mod locale;
 mod meter;
-mod nested;
 mod notifications;
 mod online_index;
 mod participant;
 mod portal;
 mod prepared;
-mod process;
 mod read_locks;
 mod regions;
 mod residency;
 mod restore;
-mod routines;
 mod routing;
 mod scope;
 mod script;
-mod seed;
-mod settings;
-mod state;
 mod template;
 mod transfer;
-mod users;
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use activity::IndexProgress;
-pub use activity::{Activity, Ages, LockRow, Locked, Overview, Signalled, Viewer};
 pub use block::{Checkpoint, Status};
-pub use engine::{Database, Engine};
-pub use host::{
-    DatabaseChange, DatabaseInfo, EMPTY_TEMPLATE, Host, IS_RESTORING, Login, Past, STACK_BYTES, Thread, UserInfo,
-};
 use lc_sql_txn::{Storage, Transaction};
 use lc_sql_types::{Encoding, Error, Result, bail};
-pub(crate) use locale::DatabaseLocale;
-pub use meter::{Finished, Monitor, StatementTotals};
-pub(crate) use nested::{Mark, lock_for_nested_reading, renew, run_nested};
 pub use notifications::Notification;
 pub use portal::{Formats, Outcome, Output};
-pub use prepared::Parsed;
-pub(crate) use prepared::has_plan;
-pub use process::Process;
 pub use residency::Border;
-pub(crate) use routines::ROUTINES;
 pub use routing::Role;
 use scope::Scope;
-pub(crate) use settings::{function_setting, names_in};
-pub use state::Severity;
-pub(crate) use state::State;
-pub(crate) use users::{copy_grants, default_lists, grant_defaults};
 
 use crate::copy::CopyIn;
+use crate::state::{Database, Engine, Host, Login, Parsed, Process, Severity, State, Thread, settings};
 
 /// The part of a statement that `pg_stat_activity` shows.
 const QUERY_BYTES_SHOWN: usize = 1024;
@@ -75,6 +48,8 @@ const QUERY_BYTES_SHOWN: usize = 1024;
 /// The statements, portals, settings and transaction of one connection. Dropping it rolls the transaction back.
 pub struct Session {
     portals: BTreeMap<String, portal::Portal>,
+    /// The latest plan of each prepared statement.
+    plans: BTreeMap<String, prepared::Planned>,
     copy: Option<(CopyIn, Scope)>,
     block: block::Block,
     transferred: transfer::Transferred,
@@ -100,8 +75,19 @@ impl Session {
         let txn = Transaction::new(state.database.txn.clone(), storage, state.process.clone(), state.pid);
         state.engine.spill.iter().for_each(|spill| txn.set_spill(spill.clone()));
         settings::require_format(&txn, "client_encoding", Some(state.style().encoding.name()))?;
-        let (portals, block, transferred, routing, residency, row) = Default::default();
-        Ok(Session { portals, copy: None, block, transferred, routing, residency, row, state, txn: Rc::new(txn) })
+        let (portals, plans, block, transferred, routing, residency, row) = Default::default();
+        Ok(Session {
+            portals,
+            plans,
+            copy: None,
+            block,
+            transferred,
+            routing,
+            residency,
+            row,
+            state,
+            txn: Rc::new(txn),
+        })
     }
 
     /// The handle with which other threads cancel or end this session.

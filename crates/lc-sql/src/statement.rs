@@ -5,6 +5,7 @@
 mod describe;
 mod execution;
 mod explain;
+mod read_locks;
 mod route;
 mod variants;
 
@@ -16,32 +17,20 @@ use lc_sql_types::{Error, Result, Type, Volatility};
 
 pub(crate) use execution::Execution;
 use explain::Explain;
+pub(crate) use read_locks::lock_for_reading;
 pub(crate) use route::{Route, freshness_of};
 use variants::Variants;
 
 use crate::access::Privileges;
-use crate::bind::{Binder, Dependencies, Names, Output};
+use crate::bind::{Binder, Output};
 use crate::context::Context;
+use crate::expr::{Dependencies, Derivation, Expr, Op};
 use crate::plan::node::{Step, Subplan, Usage};
-use crate::plan::{Derivation, Expr, Hints, Op, Program};
+use crate::plan::{Hints, Program};
 use crate::policy::Choice;
 use crate::schema::{ColumnId, Oid, Schema, with_sources};
-use crate::table::{Attempt, must_invalidate, rules};
-
-/// The description of a column of a result.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct ResultColumn {
-    /// The name that the client sees.
-    pub name: String,
-    /// The type of the values.
-    pub ty: Type,
-    /// PostgreSQL's type modifier, or -1.
-    pub typmod: i32,
-    /// The oid of the table or view whose column this one repeats, or 0.
-    pub table: u32,
-    /// The number of that column, or 0.
-    pub attribute: i16,
-}
+use crate::state::{Attempt, Names, ResultColumn, RunningPlan};
+use crate::table::{must_invalidate, rules};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Command {
@@ -249,11 +238,6 @@ impl Plan {
         self.program.main.outputs.first()
     }
 
-    /// Whether it reads or changes this relation.
-    pub fn uses(&self, schema: &Schema, relation: Oid) -> bool {
-        self.accesses.iter().any(|(oid, _)| with_sources(schema, *oid).contains(&relation))
-    }
-
     /// False for `EXPLAIN` without `ANALYZE`.
     fn runs(&self) -> bool {
         self.explain.as_ref().is_none_or(|explain| explain.analyze)
@@ -261,5 +245,11 @@ impl Plan {
 
     pub fn is_for(&self, schema: &Arc<Schema>) -> bool {
         self.schema.as_ptr() == Arc::as_ptr(schema)
+    }
+}
+
+impl RunningPlan for Plan {
+    fn uses(&self, schema: &Schema, relation: Oid) -> bool {
+        self.accesses.iter().any(|(oid, _)| with_sources(schema, *oid).contains(&relation))
     }
 }

@@ -40,7 +40,11 @@ type Key = (StorageId, Vec<Partition>);
 
 /// The statistics of one database on one node.
 #[derive(Default)]
-pub(crate) struct StatisticsCache(Mutex<BTreeMap<Key, Arc<Statistics>>>);
+struct StatisticsCache(Mutex<BTreeMap<Key, Arc<Statistics>>>);
+
+fn cache<'a>(cx: &'a Context) -> &'a StatisticsCache {
+    cx.session.database.statistics.get()
+}
 
 fn layout(table: &Table) -> impl Iterator<Item = (ColumnId, Type)> {
     table.columns.iter().map(|column| (column.id, column.ty))
@@ -58,7 +62,7 @@ impl Statistics {
 
     /// The cached statistics if they still hold, and otherwise new ones.
     pub fn of(cx: &Context, table: &Table, partitions: Partitions) -> Result<Arc<Statistics>> {
-        let (cache, key) = (&cx.session.database.statistics.0, (table.storage, partitions.iter().collect()));
+        let (cache, key) = (&cache(cx).0, (table.storage, partitions.iter().collect()));
         let rows = row_count(cx.txn, table.storage, partitions)? as f64;
         let holds = |known: &&Arc<Statistics>| {
             known.is_recent(cx)
@@ -83,9 +87,7 @@ impl Statistics {
     }
 }
 
-impl StatisticsCache {
-    /// Makes the next plan sample a table again, or all of them. That also outdates the cached plans.
-    pub fn forget(&self, table: Option<&Table>) {
-        self.0.lock().retain(|(storage, _), _| table.is_some_and(|table| table.storage != *storage));
-    }
+/// Makes the next plan sample a table again, or all of them. That also outdates the cached plans.
+pub(crate) fn forget(cx: &Context, table: Option<&Table>) {
+    cache(cx).0.lock().retain(|(storage, _), _| table.is_some_and(|table| table.storage != *storage));
 }

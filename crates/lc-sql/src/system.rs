@@ -1,4 +1,4 @@
-//! `pg_catalog` and `information_schema`.
+//! The rows and functions of `pg_catalog` and `information_schema`.
 //!
 //! Rows are not stored. Each scan computes them from the statement's schema, so DDL has nothing to maintain and a
 //! transaction sees its own changes. A lookup by oid or name visits only the descriptors that can match.
@@ -32,125 +32,30 @@ mod functions;
 mod information_schema;
 mod members;
 mod names;
+mod notify;
 mod partitioning;
 mod privileges;
 mod regions;
 mod relations;
 mod routines;
 mod scan;
+mod sessions;
 mod sizes;
 mod statements;
 mod statistics;
 mod texts;
 mod types;
 mod unused;
-mod views;
 
-use std::sync::{Arc, LazyLock};
-
-use lc_sql_types::{Type, Value};
-
-use crate::schema::{Column, Expression, Header, Oid, PG_CATALOG, SYSTEM_OWNER, View};
-pub(crate) use absent_types::absent_type;
+use crate::routine::{Registry, Routine};
 pub(crate) use extensions::{EXTENSIONS, PLPGSQL};
-pub(crate) use functions::{NAME_BYTE, ROUTINES};
 pub(crate) use names::namespace_name;
-pub(crate) use names::{reg_input, reg_output};
 use scan::{Key, Source};
-pub(crate) use texts::ROUTINES as TEXT_ROUTINES;
-pub(crate) use unused::ROUTINES as UNUSED_ROUTINES;
 
-const NAMESPACES: [(Oid, &str); 2] = [(PG_CATALOG, "pg_catalog"), (13207, "information_schema")];
-
-/// A table or view of `pg_catalog` or `information_schema`.
-#[derive(Debug)]
-pub(crate) struct SystemTable {
-    pub oid: Oid,
-    pub name: &'static str,
-    /// Those of a table end with the hidden `tableoid`.
-    pub columns: Vec<(&'static str, Type)>,
-    /// The positions of the columns with a fast lookup, the most selective first.
-    pub keys: Vec<usize>,
-    namespace: &'static str,
-    is_view: bool,
-    /// Lets the catalog describe itself with the code that describes users' relations.
-    descriptor: Arc<View>,
-    /// The values of the columns that `row!` leaves out.
-    blank: Vec<Value>,
-    source: Source,
-}
-
-/// In the order of their names, which are unique across both namespaces.
-static TABLES: LazyLock<Vec<SystemTable>> = LazyLock::new(|| {
-    let declarations = include_str!("system/columns.txt").split("\n\n").skip(1);
-    let mut tables = Vec::from_iter(declarations.map(|text| SystemTable::declare(text).expect("columns.txt is valid")));
-    tables.sort_by_key(|table| table.name);
-    tables
-});
-
-pub(crate) fn table(namespace: &str, name: &str) -> Option<&'static SystemTable> {
-    table_named(name).filter(|table| table.namespace == namespace)
-}
-
-pub(crate) fn table_named(name: &str) -> Option<&'static SystemTable> {
-    TABLES.binary_search_by_key(&name, |table| table.name).ok().map(|position| &TABLES[position])
-}
-
-impl SystemTable {
-    /// The view whose query returns the rows, unless a [`Source`] makes them.
-    pub fn view(&self) -> Option<&Arc<View>> {
-        Some(&self.descriptor).filter(|it| !it.query.sql.is_empty())
-    }
-
-    pub fn described_columns(&self) -> &[Column] {
-        &self.descriptor.columns
-    }
-
-    fn declare(text: &'static str) -> Option<SystemTable> {
-        let mut words = text.split_whitespace();
-        let (namespace, name, oid) = (words.next()?, words.next()?, words.next()?.parse::<Oid>().ok()?);
-        let is_view = words.next()? == "view";
-        let (mut columns, mut described, mut blank) = (Vec::new(), Vec::new(), Vec::new());
-        for (word, id) in words.zip(1..) {
-            let (name, ty) = word.trim_end_matches('?').split_once(':')?;
-            let (ty, not_null) = (Type::from_name(ty)?, !is_view && !word.ends_with('?'));
-            columns.push((name, ty));
-            described.push(Column { not_null, ..Column::new(id, name, ty, -1) });
-            blank.push(if not_null { zero(ty) } else { Value::Null });
-        }
-        if !is_view {
-            columns.push(("tableoid", Type::OID));
-            blank.push(Value::from(oid));
-        }
-        let source = source(name);
-        let keys = source.keys().iter().map(|(key, _)| columns.iter().position(|(name, _)| name == key));
-        let keys = keys.collect::<Option<_>>()?;
-        let header =
-            Header::without_grants(oid, NAMESPACES.iter().find(|(_, name)| *name == namespace)?.0, name, SYSTEM_OWNER);
-        let query = Expression {
-            sql: views::query_of(name, &columns).unwrap_or_default(),
-            columns: Vec::new(),
-            objects: Vec::new(),
-        };
-        let descriptor = Arc::new(View {
-            header,
-            columns: described,
-            query,
-            sources: Vec::new(),
-            options: Vec::new(),
-            triggers: Vec::new(),
-        });
-        Some(SystemTable { oid, name, columns, keys, namespace, is_view, descriptor, blank, source })
-    }
-}
-
-fn zero(ty: Type) -> Value {
-    match ty.category() {
-        _ if ty == Type::FLOAT4 => Value::Float(0.0),
-        'A' => Value::array(Vec::new()),
-        'B' => Value::Bool(false),
-        'S' | 'Z' => Value::text(""),
-        _ => Value::Int(0),
+impl Registry for Routine {
+    fn all() -> impl Iterator<Item = &'static Routine> {
+        let own = [functions::ROUTINES, texts::ROUTINES, unused::ROUTINES, sessions::ROUTINES];
+        own.into_iter().chain([crate::sequence::ROUTINES, crate::bind::ROUTINES]).flatten()
     }
 }
 

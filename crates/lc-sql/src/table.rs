@@ -19,12 +19,11 @@
 
 mod attempt;
 mod backfill;
-mod bounds;
 mod build;
 mod bulk;
-mod check_queue;
 mod checks;
 mod children;
+mod domain;
 mod erasure;
 mod exclusion;
 mod foreign_key;
@@ -52,39 +51,37 @@ use std::sync::Arc;
 use lc_sql_txn::{LockMode, LockName, LockWait, Partition, Partitions, StorageId, Transaction};
 use lc_sql_types::{Result, bail};
 
-pub(crate) use attempt::{Attempt, batched, is_local, local, readable, request_rerun, rerunnable, still_recovering};
+pub(crate) use attempt::{batched, is_local, local, readable, request_rerun, rerunnable, still_recovering};
 pub(crate) use backfill::Backfill;
-pub(crate) use bounds::{Bounds, KeyTest, Pruning};
 pub(crate) use build::{
     build_index, has_label, has_misplaced_row, rebuild_index, record_versions, require_unique_across_partitions,
     rewrite, validate_constraint, validate_not_null,
 };
-pub(crate) use checks::{Deferred, DeferredMark, check_deferred, set_constraints};
+pub(crate) use checks::{check_deferred, set_constraints};
 pub(crate) use children::child_partitions;
+pub(crate) use domain::conform;
 pub(crate) use erasure::leave_out_erased;
 pub use erasure::{MapEdit, RowErasure};
 pub(crate) use foreign_key::can_refer;
 pub(crate) use inverted::TermSearch;
 pub(crate) use key::{index_range, row_id};
-pub(crate) use partitions::{nearest, require_readable, require_unrestricted, restriction};
+pub(crate) use partitions::{nearest, require_placement, require_readable, require_unrestricted};
 pub(crate) use reader::{Reader, decode_complete, fetch, likely_partition};
 pub(crate) use restored::{RowCopy, copy_partition};
 pub(crate) use rewrites::{has_null, redo_rewrites};
-pub(crate) use router::{Router, router};
+pub(crate) use router::router;
 pub(crate) use row_lock::{RowLock, lock_row, require_unchanged, update_mode};
 pub(crate) use row_version::row_version;
-pub(crate) use rules::{Rules, RulesCache, bind as bind_stored, bind_default, rules};
+pub(crate) use rules::{Rules, bind as bind_stored, bind_default, rules};
 pub(crate) use stale::{invalidate, must_invalidate};
 pub(crate) use task::run_task;
-pub(crate) use triggers::{StatementEvent, fire_after_statement, fire_for_statement};
+pub(crate) use triggers::{fire_after_statement, fire_for_statement};
 pub(crate) use unique::{is_wide, key_partition, may_be_random};
 pub(crate) use writer::{Arbiters, Random, Writer};
 
 use crate::context::Context;
+pub(crate) use crate::schema::RowId;
 use crate::schema::{Index, Oid, Schema, Table};
-
-/// The hidden key of a row. An update keeps it, unless the row moves to another partition.
-pub(crate) type RowId = u64;
 
 /// Checks for interrupts at every 32nd row of a loop, because each check reads the clock.
 pub(crate) fn check_interrupts_at(cx: &Context, row: u64) -> Result<()> {

@@ -1,33 +1,16 @@
-//! Keeps the imports between the modules of `lc-sql` pointing down.
+//! Keeps the imports between the modules of `lc-sql` pointing down. That crate's `lib.rs` explains the layers.
 
 use super::Finding;
 
 const SOURCES: &str = "crates/lc-sql/src/";
 
 /// The modules, lowest first.
-const LAYERS: &str = "memory schema context access policy routine parse table domain sequence statistics plan callable \
-                      bind system exec statement ddl copy code session";
+const LAYERS: &str = "opaque memory schema rows state context parse access grants policy routine catalog lookup stored \
+                      expr table sequence statistics plan callable bind system exec statement ddl users copy code \
+                      session";
 
-/// The modules that still import higher ones. Add none, and remove a name with its last import.
-///
-/// Most have one of three causes. A statement's context has the session's state. An expression can call stored code,
-/// which runs statements. The writer evaluates a table's defaults and checks, which are bound expressions.
-const UPWARD: &[(&str, &str)] = &[
-    ("schema", "table"),
-    ("context", "system session"),
-    ("access", "session"),
-    ("routine", "sequence bind system session"),
-    ("parse", "session"),
-    ("table", "domain plan bind exec code session"),
-    ("domain", "bind"),
-    ("plan", "bind system exec code"),
-    ("bind", "system exec code"),
-    ("system", "session"),
-    ("exec", "code"),
-    ("statement", "session"),
-    ("ddl", "code session"),
-    ("code", "session"),
-];
+/// Types that all layers use. A method in a higher layer would be callable from below without an import.
+const SHARED: [(&str, &str); 2] = [("context", "\nimpl Context<"), ("state", "\nimpl State {")];
 
 /// The upward imports in the masked code of the file at `path`.
 pub fn findings(path: &str, code: &str) -> Vec<Finding> {
@@ -37,10 +20,11 @@ pub fn findings(path: &str, code: &str) -> Vec<Finding> {
     if rank(module).is_none() {
         return vec![format!("{path}: add `{module}` to the layers in {}", file!())];
     }
-    let allowed = UPWARD.iter().find(|(from, _)| *from == module).map_or("", |(_, to)| to);
-    let is_upward = |name: &&str| rank(name) > rank(module) && !allowed.split(' ').any(|it| it == *name);
-    let upward = code.split("crate::").skip(1).flat_map(first_segments).filter(is_upward);
-    upward.map(|name| format!("{path}: `{module}` may not import `{name}`, which is a higher layer")).collect()
+    let upward = code.split("crate::").skip(1).flat_map(first_segments).filter(|name| rank(name) > rank(module));
+    let imports = upward.map(|name| format!("{path}: `{module}` may not import `{name}`, which is a higher layer"));
+    // The executor's operators have types of their own with the name `State`.
+    let extended = SHARED.iter().filter(|(owner, head)| ![*owner, "exec"].contains(&module) && code.contains(head));
+    imports.chain(extended.map(|(owner, _)| format!("{path}: only `{owner}` may add methods to its type"))).collect()
 }
 
 /// The first segment of the path with which `text` begins, or of each path in its braces.
@@ -56,10 +40,11 @@ mod tests {
     use super::findings;
 
     #[test]
-    fn only_unlisted_upward_imports_are_found() {
+    fn upward_imports_and_methods_of_shared_types_are_found() {
         let count = |file: &str, code: &str| findings(&format!("crates/lc-sql/src/{file}.rs"), code).len();
-        assert_eq!(count("exec/scan", "use crate::plan::Expr; crate::code::call(); use crate::{table, schema};"), 0);
+        assert_eq!(count("exec/scan", "use crate::expr::Expr; crate::plan::plan(); use crate::{table, schema};"), 0);
         assert_eq!(count("exec/scan", "use crate::ddl::lock_tables; use crate::{table, copy};"), 2);
+        assert_eq!(["state/owners", "ddl"].map(|file| count(file, "\nimpl State {")), [0, 1]);
         assert_eq!([count("lib", "crate::session"), count("unknown", "")], [0, 1]);
     }
 }

@@ -3,12 +3,12 @@
 use lc_sql_syntax::ast;
 use lc_sql_types::{Body, Cast, Error, KeyOrder, Resolved, Result, SqlState, Type, bail, error, parameter_names};
 
+use super::Binder;
 use super::coerce::{check_qualifiers, is_built_in};
 use super::expr::refuse_sets;
-use super::{Binder, Clause};
 use crate::callable::Callable;
+use crate::expr::{Callee, Clause, Expr, Op, Slots};
 use crate::plan::node::{AggregateCall, SortKey, WindowFunction};
-use crate::plan::{Callee, Expr, Op, Slots};
 
 pub(super) fn key_order(key: &ast::OrderBy) -> KeyOrder {
     KeyOrder { descending: key.descending, nulls_first: key.nulls_first }

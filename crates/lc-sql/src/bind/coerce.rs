@@ -10,7 +10,7 @@ use lc_sql_types::{
 use super::Binder;
 use super::collation::check_explicit;
 use crate::context::Context;
-use crate::plan::{Derivation, Expr, Op};
+use crate::expr::{Derivation, Expr, Op};
 use crate::schema::{Declared, PG_CATALOG};
 
 const NO_SUCH_TYPES: &str = "Lightcone has neither PostGIS nor pgvector. Use point, real[] or bytea instead.";
@@ -32,7 +32,7 @@ pub(crate) fn resolve_declared(cx: &Context, written: &ast::TypeName) -> Result<
     let built_in = if is_built_in(&written.name) { Type::from_name(name).filter(exists) } else { None };
     let find = |name| cx.schema.find_type(cx.session.search_path(), schema.as_deref(), name);
     let found = built_in.or_else(|| find(name)).or_else(|| find(name.strip_prefix('_')?).map(Type::array));
-    let absent = crate::system::absent_type(name);
+    let absent = crate::catalog::absent_types::absent_type(name);
     let standard = || absent?.domain_base().filter(|_| schema.as_deref() == Some("information_schema"));
     match found.or_else(standard) {
         Some(ty) if !written.array || ty.array().oid() != 0 => {

@@ -7,7 +7,7 @@ use lc_sql_types::{Collation, Comparison, Error, Function, Result, Type, error};
 use super::Binder;
 use super::coerce::is_built_in;
 use crate::context::Context;
-use crate::plan::{Callee, Derivation, Expr, Op};
+use crate::expr::{Callee, Derivation, Expr, Op};
 
 /// The collation that a `COLLATE` clause names for a value of the type.
 pub(crate) fn resolve_collation(cx: &Context, name: &ast::Name, ty: Type) -> Result<Collation> {

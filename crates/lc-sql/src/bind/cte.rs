@@ -7,9 +7,9 @@ use lc_sql_types::{Error, Result, Type, bail, error};
 
 use super::query::has_tail;
 use super::scope::rename;
-use super::{Binder, Clause, Output, Relation};
+use super::{Binder, Output, Relation};
+use crate::expr::{Clause, Expr, Slot};
 use crate::plan::node::{Node, Step, Subplan, Usage};
-use crate::plan::{Expr, Slot};
 
 #[derive(Clone)]
 pub(super) struct Cte {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, ExprKind, IsTest, Literal, Subscript};
 use lc_sql_types::{Collation, Error, Result, Type, Value, error};
 
-use super::{Binder, COLUMNS_MAX, Clause, Output, resolve_declared};
+use super::{Binder, COLUMNS_MAX, Output, resolve_declared};
+use crate::expr::{Clause, Expr, Fields, Op};
 use crate::plan::node::Usage;
-use crate::plan::{Expr, Fields, Op};
+use crate::routine::Routine;
 
 fn literal(literal: &Literal) -> Result<Expr> {
     Ok(match literal {
@@ -202,7 +203,7 @@ impl Binder<'_, '_> {
         if let (Type::NAME | Type::POINT | Type::HSTORE, [Subscript::Index(index)]) = (ty, subscripts) {
             args.push(self.typed(index, if ty == Type::HSTORE { Type::TEXT } else { Type::INT4 }, "a subscript")?);
             return match ty {
-                Type::NAME => Ok(Expr::new(Op::Routine(&crate::system::NAME_BYTE), args, Type::CHAR)),
+                Type::NAME => Ok(Expr::new(Op::Routine(&NAME_BYTE), args, Type::CHAR)),
                 Type::POINT => self.built_in("_pg_coordinate", args),
                 _ => Ok(Expr::new(Op::Element, args, Type::TEXT)),
             };
@@ -323,3 +324,10 @@ impl Binder<'_, '_> {
         Ok(columns.into_iter().map(|column| column.expr).collect())
     }
 }
+
+/// The subscript of a `name`, which counts bytes from 0.
+static NAME_BYTE: Routine = Routine::new("name_byte", &[Type::NAME, Type::INT4], Type::CHAR, |cx, args| {
+    let position @ 0..64 = args[1].as_int()? else { return Ok(Value::Null) };
+    let byte = args[0].as_str()?.as_bytes().get(position as usize).unwrap_or(&0);
+    Value::from_text_with(&format!("\\{byte:03o}"), Type::CHAR, -1, cx)
+});

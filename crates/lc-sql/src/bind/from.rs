@@ -8,9 +8,9 @@ use lc_sql_types::{Result, Type, bail, error};
 
 use super::expr::refuse_sets;
 use super::scope::Range;
-use super::{Binder, Clause, Output, Relation, resolve_type};
+use super::{Binder, Output, Relation, resolve_type};
+use crate::expr::{Clause, Expr, Fields, Op, Slot, Slots};
 use crate::plan::node::{Functions, Node, Step};
-use crate::plan::{Expr, Fields, Op, Slot, Slots};
 
 /// Removes the column that `USING` names from one side of a join.
 fn take_common(columns: &mut Vec<Output>, name: &str, side: &str) -> Result<Output> {

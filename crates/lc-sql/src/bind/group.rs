@@ -6,8 +6,8 @@ use lc_sql_types::{Result, Type, Value, error};
 
 use super::Binder;
 use super::collation::{equality_of, nondeterministic};
+use crate::expr::{Expr, Op, Slot, Slots};
 use crate::plan::node::{Aggregate, Node, Step};
-use crate::plan::{Expr, Op, Slot, Slots};
 
 impl Binder<'_, '_> {
     /// Aggregates `input`, and rewrites the expressions `above`. Each key has its position among them, and `sets` has

@@ -5,7 +5,7 @@ use lc_sql_types::{Error, Json, Result, Type, VALUE_BYTES_MAX, Value, bail, erro
 
 use super::Binder;
 use crate::context::Context;
-use crate::plan::{Expr, Op};
+use crate::expr::{Expr, Op};
 use crate::routine::Routine;
 
 /// Returns one object, with a member for each hash.

@@ -4,8 +4,9 @@ use lc_sql_syntax::ast::{self, Event, MergeAction, Privilege};
 use lc_sql_types::{Error, Result};
 
 use super::relation::scan;
-use super::{Binder, Clause, Relation};
+use super::{Binder, Relation};
 use crate::access::Privileges;
+use crate::expr::Clause;
 use crate::plan::node::{Change, CheckMoment, MergeClause, Step};
 use crate::schema::Object;
 

@@ -13,10 +13,11 @@ use super::region::random_columns;
 use super::relation::scan;
 use super::scope::Range;
 use super::security::guard_scan;
-use super::{Binder, Clause, Relation};
+use super::{Binder, Relation};
 use crate::access::Privileges;
+use crate::expr::{Clause, Expr, Op, Slot, Slots};
 use crate::plan::node::{Change, CheckMoment, Conflict, Modify, Node, RowCheck, Step, Usage};
-use crate::plan::{Expr, IndexShape, Op, Slot, Slots, simplify};
+use crate::plan::{IndexShape, simplify};
 use crate::schema::{Column, ColumnDefault, ColumnId, Header, Object, Oid, Table, View};
 use crate::table::{self, Arbiters, Random, Rules};
 

@@ -7,7 +7,7 @@ use super::Binder;
 use super::call::at_call;
 use super::collation::take_equality;
 use super::expr::array_of;
-use crate::plan::{Callee, Expr, Op};
+use crate::expr::{Callee, Expr, Op};
 
 /// Row constructors are compared field by field, with SQL's rules for NULL. Other records are compared as values.
 pub(super) fn is_row(expr: &ast::Expr) -> bool {

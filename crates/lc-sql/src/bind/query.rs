@@ -6,9 +6,9 @@ use lc_sql_types::{Result, Type, error};
 use super::collation::{for_equality, nondeterministic};
 use super::scope::Range;
 use super::select::Targets;
-use super::{Binder, Clause, Output, Relation};
+use super::{Binder, Output, Relation};
+use crate::expr::{Clause, Expr, Slot};
 use crate::plan::node::{Combine, Node, Step};
-use crate::plan::{Expr, Slot};
 
 pub(super) fn check_row_length(row: &[ast::Expr], length: usize, expected: usize) -> Result<()> {
     if length == expected {

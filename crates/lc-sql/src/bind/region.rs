@@ -4,8 +4,8 @@ use lc_sql_types::{Result, Type, Value, bail};
 
 use super::Binder;
 use crate::context::Context;
+use crate::expr::{Expr, Op};
 use crate::plan::node::{Node, Step};
-use crate::plan::{Expr, Op};
 use crate::routine::Routine;
 use crate::schema::{ColumnId, Table};
 

@@ -11,12 +11,12 @@ use super::coerce::check_database;
 use super::scope::{Level, Range};
 use super::{Binder, Output};
 use crate::access::Privileges;
+use crate::catalog::{self, SystemTable};
 use crate::context::Context;
+use crate::expr::{Derivation, Expr, Fields, Op, Slot};
 use crate::plan::node::{Node, Scan, Step, SystemScan};
-use crate::plan::{Derivation, Expr, Fields, Op, Slot};
 use crate::routine::Routine;
 use crate::schema::{Column, Header, Object, Relation, Schema, Table, View};
-use crate::system::{self, SystemTable};
 use crate::table::router;
 
 const SEQUENCE_COLUMNS: [(&str, Type); 3] =
@@ -63,14 +63,14 @@ impl Binder<'_, '_> {
     fn look_up<'s>(&self, schema: &'s Schema, written: &ast::Name) -> Result<Found<'s>> {
         check_database(self.cx, written)?;
         let (path, name) = (self.cx.session.search_path(), &written.name);
-        let find = |namespace: &str| match system::table(namespace, name) {
+        let find = |namespace: &str| match catalog::table(namespace, name) {
             Some(table) => Some(Found::System(table, namespace.to_owned())),
             None => schema.find_relation(path, Some(namespace), name).map(Found::User),
         };
         let implicit = Some("pg_catalog").filter(|catalog| !path.iter().any(|listed| listed == catalog));
         let in_system_view = self.views.last().is_some_and(|view| view.oid < lc_sql_types::FIRST_USER_OID);
         let found = match &written.schema {
-            None if in_system_view => system::table_named(name).map(|table| Found::System(table, String::new())),
+            None if in_system_view => catalog::table_named(name).map(|table| Found::System(table, String::new())),
             Some(namespace) => find(namespace),
             None => implicit.into_iter().chain(path.iter().map(String::as_str)).find_map(find),
         };

@@ -1,21 +1,14 @@
-//! Expressions over one row of a table: defaults, checks, index keys and generated columns.
+//! Binds expressions over one row of a table: defaults, checks, index keys and generated columns.
 
 use lc_sql_syntax::ast;
-use lc_sql_types::{Result, Type, Value, Volatility, bail};
+use lc_sql_types::{Result, Type, Volatility, bail};
 
+use super::Binder;
 use super::scope::Range;
-use super::{Binder, Clause, Dependencies};
 use crate::context::Context;
-use crate::exec::evaluate;
-use crate::plan::{Expr, Op, Slot, simplify};
+use crate::expr::{Clause, Op, RowExpr, StoredBinder};
+use crate::plan::simplify;
 use crate::schema::Table;
-
-#[derive(Clone, Debug)]
-pub(crate) struct RowExpr {
-    written: Expr,
-    simplified: Expr,
-    pub dependencies: Dependencies,
-}
 
 impl RowExpr {
     /// With a `target` type and modifier, the result is converted as by an assignment.
@@ -27,17 +20,6 @@ impl RowExpr {
         target: Option<(Type, i32)>,
     ) -> Result<RowExpr> {
         RowExpr::bind_with(Binder::new(cx, &[], false), expr, table, clause, target)
-    }
-
-    /// Like [`RowExpr::bind`], for text from a descriptor. The search path has no effect on it.
-    pub fn bind_stored(
-        cx: &mut Context,
-        expr: &ast::Expr,
-        table: Option<&Table>,
-        clause: Clause,
-        target: Option<(Type, i32)>,
-    ) -> Result<RowExpr> {
-        RowExpr::bind_with(Binder { is_stored: true, ..Binder::new(cx, &[], false) }, expr, table, clause, target)
     }
 
     fn bind_with(
@@ -82,36 +64,16 @@ impl RowExpr {
         _ = simplify(binder.cx, &mut simplified);
         Ok(RowExpr { written, simplified, dependencies: binder.dependencies })
     }
+}
 
-    /// `row` is in the order of the table's columns.
-    pub fn eval(&self, cx: &mut Context, row: &[Value]) -> Result<Value> {
-        evaluate(cx, &self.simplified, row)
-    }
-
-    /// The tree as it was written, with all casts.
-    pub fn expr(&self) -> &Expr {
-        &self.written
-    }
-
-    /// The tree in the form in which the planner sees conditions.
-    pub fn simplified(&self) -> &Expr {
-        &self.simplified
-    }
-
-    /// That form, for a row whose columns are in the slots from `first` on.
-    pub fn over_slots(&self, first: Slot) -> Expr {
-        let mut expr = self.simplified.clone();
-        expr.replace(&mut |part| {
-            if let Op::Column(at) = part.op { Some(Expr::slot(first + at, part.ty)) } else { None }
-        });
-        expr
-    }
-
-    pub fn ty(&self) -> Type {
-        self.written.ty
-    }
-
-    pub fn volatility(&self) -> Volatility {
-        self.written.volatility()
+impl StoredBinder for Context<'_> {
+    fn bind_stored(
+        &mut self,
+        expr: &ast::Expr,
+        table: Option<&Table>,
+        clause: Clause,
+        target: Option<(Type, i32)>,
+    ) -> Result<RowExpr> {
+        RowExpr::bind_with(Binder { is_stored: true, ..Binder::new(self, &[], false) }, expr, table, clause, target)
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, FromItem, Privilege, QueryBody};
 use lc_sql_types::{Error, Result, Type, error};
 
-use super::{Binder, Clause};
+use super::Binder;
+use crate::expr::{Clause, Expr, Op, Slot};
 use crate::plan::node::{Change, CheckMoment, Node, RowCheck, Step};
-use crate::plan::{Expr, Op, Slot};
 use crate::policy::{self, Choice};
 use crate::schema::{Table, View};
 

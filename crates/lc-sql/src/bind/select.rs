@@ -9,10 +9,10 @@ use lc_sql_types::{KeyOrder, Result, Type, Volatility, bail, error};
 use super::call::key_order;
 use super::collation::for_equality;
 use super::scope::Lockable;
-use super::{Binder, COLUMNS_MAX, Clause, Output, Relation};
+use super::{Binder, COLUMNS_MAX, Output, Relation};
 use crate::access::Privileges;
+use crate::expr::{Clause, Derivation, Expr, Op, Slot};
 use crate::plan::node::{Functions, Limit, Node, RowLock, SortKey, Step, Window};
-use crate::plan::{Derivation, Expr, Op, Slot};
 
 /// The select list, followed by the other expressions by which the query sorts and groups.
 pub(super) struct Targets {

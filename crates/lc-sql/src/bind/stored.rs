@@ -7,19 +7,19 @@ use lc_sql_types::{Result, Type, Volatility, bail, error};
 
 use super::call::refuse_aggregate_syntax;
 use super::expr::record;
-use super::{Binder, Clause, Output, Relation};
+use super::{Binder, Output, Relation};
 use crate::callable::Callable;
-use crate::code::{self, StoredCall};
+use crate::expr::{Clause, Expr, Op};
 use crate::plan::node::Node;
-use crate::plan::{Expr, Op};
 use crate::schema::Function;
+use crate::stored::{self, StoredCall};
 use crate::table::bind_stored;
 
 impl Binder<'_, '_> {
     /// Notes where the statement must run for the sake of a function.
     pub(super) fn will_run(&mut self, function: &Arc<Function>) {
         let (is_volatile, needs) =
-            (function.effective_volatility() == Volatility::Volatile, code::needs_of(self.cx, function));
+            (function.effective_volatility() == Volatility::Volatile, stored::needs_of(self.cx, function));
         self.effects.runs_code = true;
         self.effects.calls_volatile |= is_volatile;
         self.effects.calls_primary |= is_volatile || needs.opens_cursor;
@@ -45,7 +45,7 @@ impl Binder<'_, '_> {
                 (None, default) => {
                     let target = Some((parameter.ty.ty, -1)).filter(|it| !it.0.is_polymorphic());
                     let sql = default.as_ref().map_or("NULL", |it| &it.sql);
-                    let default = code::guarded(self.cx, |cx| bind_stored(cx, sql, None, Clause::Default, target))?;
+                    let default = stored::guarded(self.cx, |cx| bind_stored(cx, sql, None, Clause::Default, target))?;
                     self.effects.calls_primary |= default.volatility() == Volatility::Volatile;
                     self.copy(default.expr())?
                 }
@@ -62,7 +62,7 @@ impl Binder<'_, '_> {
         args: Vec<Expr>,
     ) -> Result<Expr> {
         if function.is_procedure {
-            return Err(error!(WRONG_OBJECT_TYPE, "{} is a procedure", code::signature(self.cx, &function))
+            return Err(error!(WRONG_OBJECT_TYPE, "{} is a procedure", stored::signature(self.cx, &function))
                 .with_hint("To call a procedure, use CALL."));
         }
         let mut args = self.arranged(call, &function, order, args)?;
@@ -106,7 +106,7 @@ impl Binder<'_, '_> {
             bail!(WRONG_OBJECT_TYPE, "{} is not a procedure", call.name);
         };
         if !function.is_procedure {
-            return Err(error!(WRONG_OBJECT_TYPE, "{} is not a procedure", code::signature(self.cx, &function))
+            return Err(error!(WRONG_OBJECT_TYPE, "{} is not a procedure", stored::signature(self.cx, &function))
                 .with_hint("To call a function, use SELECT.")
                 .at(call.name.pos.0));
         }
@@ -129,7 +129,7 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn anonymous_block(&mut self, body: &str) -> Result<Relation> {
-        let function = code::anonymous(self.cx, body)?;
+        let function = stored::anonymous(self.cx, body)?;
         let call = self.call_of(function, vec![], vec![])?;
         Ok(self.for_effect(call).0)
     }

@@ -3,11 +3,11 @@
 use lc_sql_syntax::ast::{self, ExprKind, Quantifier};
 use lc_sql_types::{Comparison, Result, Type, error};
 
+use super::Binder;
 use super::collation::take_equality;
 use super::expr::{array_of, stacked_if};
-use super::{Binder, Clause};
+use crate::expr::{Clause, Expr, Op};
 use crate::plan::node::{Node, Subplan, Usage};
-use crate::plan::{Expr, Op};
 
 fn check_width(found: usize, expected: usize, pos: u32) -> Result<()> {
     if found == expected {

@@ -1,33 +1,16 @@
 //! The names that a statement in stored code sees besides its columns. Each variable is a parameter of the plan.
 
-use std::collections::BTreeMap;
-
 use lc_sql_syntax::ast::plpgsql::Conflict;
+use lc_sql_syntax::ast::{Name, VariableType};
 use lc_sql_types::{Result, SqlState, Type, bail, error};
 
 use super::scope::{Range, SYSTEM_COLUMNS};
-use super::{Binder, Output};
+use super::{Binder, Output, resolve_declared};
+use crate::context::Context;
+use crate::expr::{Expr, Op};
 use crate::plan::node::{Functions, Node, Step};
-use crate::plan::{Expr, Fields, Op};
-use crate::schema::Column;
-
-#[derive(Default)]
-pub(crate) struct Names {
-    /// Innermost first.
-    pub variables: Vec<Variable>,
-    /// The present fields of the variables of type `record`, by slot.
-    pub fields: BTreeMap<usize, Fields>,
-    pub conflict: Conflict,
-    /// The names of the old and the new transition table, and the columns of both.
-    pub transitions: ([Option<String>; 2], Vec<Column>),
-}
-
-pub(crate) struct Variable {
-    /// That of its block, or the function's name.
-    pub label: String,
-    pub name: String,
-    pub slot: usize,
-}
+use crate::schema::{Column, Declared, find_column};
+use crate::state::{Names, Variable};
 
 impl Binder<'_, '_> {
     fn visible_names(&self) -> Option<&Names> {
@@ -112,4 +95,29 @@ impl Binder<'_, '_> {
         let node = Node::default().then(Step::Functions(Functions { calls, ordinality: None }));
         Some((node, Range::new(name, columns.iter().zip(first..).map(output).collect())))
     }
+}
+
+/// `known` finds the variables for `%TYPE`.
+pub(crate) fn resolve_variable_type(
+    cx: &Context,
+    ty: &VariableType,
+    known: impl Fn(&[String]) -> Option<Declared>,
+) -> Result<Declared> {
+    let names = match ty {
+        VariableType::Named(name) => return resolve_declared(cx, name),
+        VariableType::Of(names) => names,
+    };
+    let of_column = || {
+        let (schema, table, column) = match &names[..] {
+            [table, column] => (None, table, column),
+            [.., schema, table, column] => (Some(&**schema), table, column),
+            _ => return Err(error!(SYNTAX_ERROR, "\"{}\" is not a known variable", names.join("."))),
+        };
+        let oid = crate::lookup::find_relation(cx, &Name::new(schema, table)).map(|it| it.oid());
+        let system = crate::catalog::table(schema.unwrap_or("pg_catalog"), table).map(|it| it.described_columns());
+        let columns =
+            system.map_or_else(|| oid.map(|oid| cx.schema.object(oid).map_or(&[][..], |it| it.columns())), Ok)?;
+        find_column(table, columns, column).map(|at| columns[at].declared())
+    };
+    known(names).map_or_else(of_column, Ok)
 }

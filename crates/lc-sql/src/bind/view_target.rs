@@ -5,11 +5,11 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, Distinct, Event, FromItem, QueryBody, Timing};
 use lc_sql_types::{Result, error};
 
+use super::Binder;
 use super::modify::Target;
 use super::scope::Range;
-use super::{Binder, Clause};
 use crate::access::Privileges;
-use crate::plan::{Expr, Op};
+use crate::expr::{Clause, Expr, Op};
 use crate::schema::{Table, View};
 
 /// The table and the rest of a view that can be changed without triggers.

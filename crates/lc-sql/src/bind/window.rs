@@ -3,9 +3,9 @@
 use lc_sql_syntax::ast::{self, FrameBound, FrameExclusion, FrameUnit};
 use lc_sql_types::{Coercion, Collation, Error, Result, Type, bail, can_cast, error};
 
+use super::Binder;
 use super::expr::refuse_sets;
-use super::{Binder, Clause};
-use crate::plan::Expr;
+use crate::expr::{Clause, Expr};
 use crate::plan::node::{Edge, Frame, SortKey, Window, WindowCall, WindowFunction};
 
 impl Binder<'_, '_> {

@@ -1,19 +1,18 @@
 //! The types of a function's variables, and the plans of its statements. Each session keeps its own.
 
 use std::cell::RefCell;
+use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
 use lc_sql_syntax::ast::plpgsql::{Code, Scope, Variable};
-use lc_sql_syntax::ast::{Name, VariableType};
-use lc_sql_types::{Fields, Result, Type, error};
+use lc_sql_types::{Fields, Result, Type};
 
-use super::StoredCall;
-use super::body::TRIGGER_VARIABLES;
-use crate::bind::resolve_declared;
+use crate::bind::resolve_variable_type;
 use crate::context::Context;
-use crate::schema::{Body, Column, Declared, Oid, Schema, find_column};
+use crate::schema::{Body, Column, Declared, Oid, Schema};
 use crate::statement::Plan;
+use crate::stored::{StoredCall, TRIGGER_VARIABLES};
 
 /// A session forgets its plans when it has those of more functions.
 const FUNCTIONS_MAX: usize = 500;
@@ -38,12 +37,19 @@ pub(super) struct Site {
     pub is_expression: bool,
 }
 
+type ByFunction = BTreeMap<Oid, Vec<Rc<Compiled>>>;
+
+fn all_of<'a>(cx: &'a mut Context) -> &'a mut ByFunction {
+    let all = cx.session.code.compiled.get_or_insert_with(|| Box::new(ByFunction::new()));
+    all.downcast_mut().expect("only this function sets the field")
+}
+
 impl Compiled {
     pub fn get(cx: &mut Context, call: &StoredCall, trigger: Option<Oid>) -> Result<Rc<Compiled>> {
-        let is_current = |it: &Rc<Compiled>| {
-            it.schema.as_ptr() == Arc::as_ptr(&cx.schema) && Arc::ptr_eq(&it.call.function, &call.function)
-        };
-        let all = &mut cx.session.code.compiled;
+        let schema = Arc::as_ptr(&cx.schema);
+        let is_current =
+            |it: &Rc<Compiled>| it.schema.as_ptr() == schema && Arc::ptr_eq(&it.call.function, &call.function);
+        let all = all_of(cx);
         if let Some(known) = all.get_mut(&call.function.oid) {
             known.retain(is_current);
             if let Some(found) = known.iter().find(|it| it.trigger == trigger && it.call.types == call.types) {
@@ -53,7 +59,7 @@ impl Compiled {
             all.clear();
         }
         let compiled = Rc::new(Compiled::new(cx, call, trigger)?);
-        cx.session.code.compiled.entry(call.function.oid).or_default().push(compiled.clone());
+        all_of(cx).entry(call.function.oid).or_default().push(compiled.clone());
         Ok(compiled)
     }
 
@@ -69,7 +75,7 @@ impl Compiled {
         let (code, given) = (function.code(cx.session)?, variables.len());
         for declared in &code.variables {
             let known = |names: &[String]| variable_type(cx, (&code, declared.scope), &variables, names);
-            let resolved = resolve(cx, &declared.ty, known).map_err(|mut error| {
+            let resolved = resolve_variable_type(cx, &declared.ty, known).map_err(|mut error| {
                 error.position = None;
                 error.called_from(format_args!("compilation of PL/pgSQL function \"{}\"", function.name))
             });
@@ -99,29 +105,4 @@ fn variable_type(
             cx.schema.attributes(types.get(variable)?.ty).find(|it| it.name == *field).map(Column::declared)
         }
     }
-}
-
-/// `known` finds the variables for `%TYPE`.
-pub(crate) fn resolve(
-    cx: &Context,
-    ty: &VariableType,
-    known: impl Fn(&[String]) -> Option<Declared>,
-) -> Result<Declared> {
-    let names = match ty {
-        VariableType::Named(name) => return resolve_declared(cx, name),
-        VariableType::Of(names) => names,
-    };
-    let of_column = || {
-        let (schema, table, column) = match &names[..] {
-            [table, column] => (None, table, column),
-            [.., schema, table, column] => (Some(&**schema), table, column),
-            _ => return Err(error!(SYNTAX_ERROR, "\"{}\" is not a known variable", names.join("."))),
-        };
-        let oid = crate::ddl::find_relation(cx, &Name::new(schema, table)).map(|it| it.oid());
-        let system = crate::system::table(schema.unwrap_or("pg_catalog"), table).map(|it| it.described_columns());
-        let columns =
-            system.map_or_else(|| oid.map(|oid| cx.schema.object(oid).map_or(&[][..], |it| it.columns())), Ok)?;
-        find_column(table, columns, column).map(|at| columns[at].declared())
-    };
-    known(names).map_or_else(of_column, Ok)
 }

@@ -11,13 +11,13 @@ use lc_sql_types::{
 };
 
 use super::compiled::Compiled;
-use super::{Firing, StoredCall};
 use crate::context::Context;
-use crate::domain::conform;
-use crate::exec::{StoredRows, Variables};
+use crate::exec::Variables;
 use crate::memory::Reservation;
 use crate::schema::{Column, Declared};
-use crate::statement::ResultColumn;
+use crate::state::{ResultColumn, StoredRows};
+use crate::stored::{Firing, StoredCall};
+use crate::table::conform;
 
 /// A value with its type.
 pub(super) type Typed = (Value, Type);
@@ -346,6 +346,6 @@ impl<'a, 'c> Frame<'a, 'c> {
     }
 
     pub fn add_row(&mut self, value: Value) -> Result<()> {
-        self.rows.push(&mut self.cx, &[value])
+        self.rows.push(&self.cx.session.engine, &[value])
     }
 }

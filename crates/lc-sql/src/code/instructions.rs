@@ -5,9 +5,10 @@ use lc_sql_syntax::ast::plpgsql::{Action, Block, Instruction, Into, Loop, Source
 use lc_sql_types::{Error, Fields, Result, SqlState, Type, Value, bail, error};
 
 use super::frame::Frame;
-use super::signature;
-use crate::session::{self, Mark};
+use super::nested;
+use crate::state::Mark;
 use crate::statement::Command;
+use crate::stored::signature;
 
 /// The statements between two checks for interrupts.
 const STEPS_PER_CHECK: u32 = 128;
@@ -336,7 +337,7 @@ impl<'a> Frame<'a, '_> {
                 // A timeout or a cancellation stays in force, so that no loop can outlast it.
                 self.cx.check_interrupts()?;
                 if self.call.function.volatility == lc_sql_types::Volatility::Volatile {
-                    session::renew(&mut self.cx, false)?;
+                    nested::renew(&mut self.cx, false)?;
                 }
                 Ok(Err(error))
             }

@@ -1,7 +1,5 @@
 //! Loops and cursors. Both compute their rows at once, and keep many of them in a file.
 
-use std::sync::Arc;
-
 use lc_sql_syntax::ast::FetchDirection::{self, Absolute, Backward, Forward, Relative};
 use lc_sql_syntax::ast::plpgsql::{Instruction, Loop, Open, Sql, Target, Variable};
 use lc_sql_types::{Error, Fields, Result, Type, Value, bail, error};
@@ -9,22 +7,12 @@ use lc_sql_types::{Error, Fields, Result, Type, Value, bail, error};
 use super::frame::Frame;
 use super::instructions::Flow;
 use super::sql::Collected;
-use crate::exec::StoredRows;
-use crate::statement::ResultColumn;
+use crate::state::CodeCursor;
 
 const CURSORS_MAX: usize = 1000;
 
 /// The label and the statements of a loop.
 type Body<'a> = (Option<&'a String>, &'a [Instruction]);
-
-/// A cursor that stored code has opened. The client can fetch from it too.
-pub(crate) struct CodeCursor {
-    pub columns: Arc<[ResultColumn]>,
-    fields: Fields,
-    pub rows: StoredRows,
-    /// 0 before the first row.
-    pub position: i64,
-}
 
 impl From<Collected> for CodeCursor {
     fn from(Collected { done, rows }: Collected) -> CodeCursor {

@@ -4,7 +4,7 @@ use lc_sql_syntax::ast::plpgsql::{Raise, Sql};
 use lc_sql_types::{Error, Result, SqlState, Type, VALUE_BYTES_MAX, Value, bail, error};
 
 use super::frame::{Frame, Typed};
-use crate::session::Severity;
+use crate::state::Severity;
 
 impl Frame<'_, '_> {
     fn text_of(&mut self, sql: &Sql) -> Result<Option<String>> {

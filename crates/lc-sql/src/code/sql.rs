@@ -10,12 +10,11 @@ use lc_sql_types::{Error, Fields, Result, Type, Value, Volatility, bail};
 
 use super::compiled::Site;
 use super::frame::{Frame, Typed, convert, fields_of};
-use crate::bind::{Names, Variable};
-use crate::exec::{Machine, StoredRows};
+use super::nested;
+use crate::exec::Machine;
 use crate::schema::clip;
-use crate::session;
+use crate::state::{Attempt, Names, StoredRows, Variable};
 use crate::statement::{Command, Execution, Plan};
-use crate::table::Attempt;
 
 /// The most of a statement that the context of an error shows.
 const SHOWN_BYTES_MAX: usize = 2000;
@@ -203,7 +202,8 @@ impl<'a, 'c> Frame<'a, 'c> {
     /// Runs a statement to its end, for code that runs other statements between the rows.
     pub fn collect(&mut self, source: &Source) -> Result<Collected> {
         let mut rows = StoredRows::default();
-        let done = self.run_source(source, &mut |frame, _, row| rows.push(&mut frame.cx, row).map(|()| true))?;
+        let done =
+            self.run_source(source, &mut |frame, _, row| rows.push(&frame.cx.session.engine, row).map(|()| true))?;
         if done.fields.is_none() {
             bail!(INVALID_CURSOR_DEFINITION, "cannot open a statement that returns no rows as a cursor");
         }
@@ -226,7 +226,7 @@ impl<'a, 'c> Frame<'a, 'c> {
         sink: Sink<'_, 'a, 'c>,
     ) -> Result<Done> {
         self.nested(|frame| {
-            let done = if session::has_plan(statement) {
+            let done = if crate::parse::has_plan(statement) {
                 frame.run_planned(plan, values, sink)?
             } else if !frame.is_volatile() {
                 bail!(
@@ -237,13 +237,13 @@ impl<'a, 'c> Frame<'a, 'c> {
                 let is_query = matches!(statement, Statement::Ddl(ddl) if matches!(**ddl, Ddl::CreateTableAs(_)));
                 frame.cx.session.code.ddl_variables =
                     is_query.then(|| variables(frame)).map(|(names, types)| (names, types, values));
-                let count = session::run_nested(&mut frame.cx, statement);
+                let count = nested::run_nested(&mut frame.cx, statement);
                 frame.cx.session.code.ddl_variables = None;
                 Done { count: count?, ..Done::default() }
             };
             if frame.is_volatile() && done.plan.as_ref().is_none_or(|plan| plan.runs_code) {
                 // The next expression must know the objects that the statement has made.
-                session::renew(&mut frame.cx, false)?;
+                nested::renew(&mut frame.cx, false)?;
             }
             Ok(done)
         })
@@ -257,12 +257,12 @@ impl<'a, 'c> Frame<'a, 'c> {
     ) -> Result<Done> {
         let plan = loop {
             if self.is_volatile() {
-                session::renew(&mut self.cx, false)?;
+                nested::renew(&mut self.cx, false)?;
             }
             let plan = plan(self)?;
             if !self.is_volatile() && (plan.locks || !plan.writes.is_empty()) {
                 bail!(FEATURE_NOT_SUPPORTED, "{} is not allowed in a non-volatile function", plan.description());
-            } else if !self.is_volatile() || !session::lock_for_nested_reading(&self.cx, &plan)? {
+            } else if !self.is_volatile() || !nested::lock_for_nested_reading(&self.cx, &plan)? {
                 break plan.for_values(&mut self.cx, &values)?;
             }
         };

@@ -9,16 +9,14 @@ use lc_sql_types::{Result, Value, bail, utf8};
 use super::options::{Format, Header, Options};
 use super::records::{Fields, Records};
 use crate::access::{self, Privileges};
-use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
-use crate::ddl::find_relation;
+use crate::expr::{Clause, Op, RowExpr};
+use crate::lookup::find_relation;
 use crate::memory::Reservation;
-use crate::plan::Op;
 use crate::schema::{Column, ColumnDefault, Oid, Relation, Table, clip};
+use crate::state::Attempt;
 use crate::statement::Route;
-use crate::table::{
-    Attempt, Writer, check_interrupts_at, fire_after_statement, locked_schema, nearest, row_count, rules,
-};
+use crate::table::{Writer, check_interrupts_at, fire_after_statement, locked_schema, nearest, row_count, rules};
 
 /// How much of a bad value an error shows.
 const SHOWN_BYTES_MAX: usize = 100;

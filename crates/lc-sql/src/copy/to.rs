@@ -9,7 +9,7 @@ use lc_sql_types::{Result, Type, VALUE_BYTES_MAX, Value, bail, error};
 use super::options::{Format, Header, Options};
 use super::{ESCAPES, SIGNATURE};
 use crate::context::Context;
-use crate::ddl::find_relation;
+use crate::lookup::find_relation;
 use crate::schema::{Oid, Relation, Table};
 use crate::statement::{Execution, Plan};
 

@@ -7,7 +7,7 @@ use lc_sql_types::{Collation, Error, Result, SqlState, Type, bail, error};
 use super::{lookup, names, namespace, save, skip_duplicate};
 use crate::bind::{find_collation, resolve_collation};
 use crate::context::Context;
-use crate::plan::Derivation;
+use crate::expr::Derivation;
 use crate::schema::{NamedCollation, Object};
 
 pub(super) fn create(cx: &mut Context, name: &Name, if_not_exists: bool, source: &CollationSource) -> Result<()> {

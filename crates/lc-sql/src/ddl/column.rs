@@ -6,10 +6,10 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Volatility, bail, can_cast};
 
 use super::dependency::Item;
-use super::lookup;
-use super::{collation, drop, locality, save, sequence, skip_missing, text, without_position};
-use crate::bind::{Clause, RowExpr, resolve_declared};
+use super::{collation, drop, locality, lookup, save, sequence, skip_missing, text, without_position};
+use crate::bind::resolve_declared;
 use crate::context::Context;
+use crate::expr::{Clause, RowExpr};
 use crate::schema::{Column, ColumnDefault, ColumnId, Declared, Object, Table, find_column};
 use crate::statement::Plan;
 use crate::table::{bind_default, rewrite, validate_not_null};

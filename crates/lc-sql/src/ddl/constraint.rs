@@ -6,8 +6,8 @@ use lc_sql_types::{Result, bail, error};
 
 use super::{index, lookup, names, options, partitioning, rename, save, text};
 use crate::access::Privileges;
-use crate::bind::Clause;
 use crate::context::Context;
+use crate::expr::Clause;
 use crate::schema::{
     Action, ColumnId, Constraint, ConstraintKind, ForeignKey, Index, IndexKey, Method, Oid, Table, is_temporary,
 };

@@ -11,8 +11,8 @@ use super::{
     column, constraint, index, locality, lookup, names, namespace, options, partitioning, save, sequence, text,
 };
 use crate::access::Privileges;
-use crate::bind::Clause;
 use crate::context::Context;
+use crate::expr::Clause;
 use crate::schema::{ColumnDefault, Constraint, ConstraintKind, Header, Index, Object, Oid, Table};
 use crate::statement::{Execution, Plan};
 use crate::table::Writer;

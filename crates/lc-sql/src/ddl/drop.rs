@@ -9,9 +9,10 @@ use lc_sql_types::{Result, SqlState, error};
 
 use super::dependency::{Edge, Graph, Item, Part};
 use super::{locality, lookup, noun, partitioning, region_schema, save, sequence};
-use crate::access::{self, Privileges, Use};
+use crate::access::{self, Privileges};
 use crate::context::Context;
 use crate::schema::{ColumnDefault, Object, Oid, Relation, Table};
+use crate::state::Use;
 
 /// The most dependents that a message lists.
 const LISTED_MAX: usize = 100;

@@ -6,8 +6,8 @@ use lc_sql_types::{Result, Type, error};
 
 use super::{lookup, names, namespace, rights, save, skip_duplicate};
 use crate::access::Privileges;
-use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
+use crate::expr::{Clause, RowExpr};
 use crate::schema::{Extension, Object, PG_CATALOG, Statistics};
 use crate::system::{EXTENSIONS, PLPGSQL};
 

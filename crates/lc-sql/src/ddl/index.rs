@@ -6,8 +6,8 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Collation, Environment, Result, Terms, Type, TypeKind, bail, error};
 
 use super::{collation, lookup, names, options, partitioning, save, text, without_position};
-use crate::bind::Clause;
 use crate::context::Context;
+use crate::expr::Clause;
 use crate::schema::operator_class::{CLASSES, Class};
 use crate::schema::{Column, ColumnId, Expression, Index, IndexKey, IndexPhase, KeySource, Method, Table};
 use crate::table::build_index;

@@ -8,10 +8,12 @@ use lc_sql_types::{Error, Result, SqlState, Type, bail, error};
 
 use super::{noun, skip_missing};
 use crate::context::Context;
+pub(super) use crate::lookup::{
+    SYSTEM_NAMESPACES, check_database, find_namespace, find_relation, is_system_relation, missing,
+    names_system_relation,
+};
 use crate::schema::{Declared, Object, Oid, Relation, Schema, Table, find_column, with_sources};
 use crate::{access, system};
-
-pub(super) const SYSTEM_NAMESPACES: [&str; 2] = ["pg_catalog", "information_schema"];
 
 pub(super) fn refresh(cx: &mut Context) -> Result<()> {
     cx.schema = cx.session.schemas.latest(cx.txn)?;
@@ -117,47 +119,6 @@ pub(super) fn require_kind(schema: &Schema, oid: Oid, kind: ObjectKind) -> Resul
         bail!(WRONG_OBJECT_TYPE, "\"{}\" is not {article} {}", relation.name(), noun(kind));
     }
     Ok(())
-}
-
-pub(super) fn find_namespace(cx: &Context, name: &str) -> Result<Oid> {
-    if SYSTEM_NAMESPACES.contains(&name) {
-        bail!(INSUFFICIENT_PRIVILEGE, "permission denied: \"{name}\" is a system schema");
-    }
-    let found = cx.schema.search(cx.session.search_path(), Some(name), Some);
-    found.ok_or_else(|| error!(INVALID_SCHEMA_NAME, "schema \"{name}\" does not exist"))
-}
-
-pub(super) fn check_database(cx: &Context, name: &Name) -> Result<()> {
-    if name.database.as_ref().is_some_and(|database| *database != cx.session.database.name) {
-        bail!(FEATURE_NOT_SUPPORTED, "cross-database references are not implemented: \"{name}\"");
-    }
-    Ok(())
-}
-
-pub(super) fn is_system_relation(namespace: &str, name: &str) -> bool {
-    system::table(namespace, name).is_some()
-}
-
-fn names_system_relation(name: &Name) -> bool {
-    is_system_relation(name.schema.as_deref().unwrap_or("pg_catalog"), &name.name)
-}
-
-fn missing(cx: &Context, state: SqlState, noun: &str, name: &Name) -> Error {
-    let Some(namespace) = &name.schema else {
-        return Error::new(state, format!("{noun} \"{}\" does not exist", name.name));
-    };
-    let missing = Error::new(state, format!("{noun} \"{namespace}.{}\" does not exist", name.name));
-    find_namespace(cx, namespace).err().unwrap_or(missing)
-}
-
-/// Finds a relation that a user has created.
-pub(crate) fn find_relation<'a>(cx: &'a Context, name: &Name) -> Result<Relation<'a>> {
-    check_database(cx, name)?;
-    if names_system_relation(name) {
-        bail!(INSUFFICIENT_PRIVILEGE, "permission denied: \"{}\" is a system catalog", name.name);
-    }
-    let found = cx.schema.find_relation(cx.session.search_path(), name.schema.as_deref(), &name.name);
-    found.ok_or_else(|| missing(cx, SqlState::UNDEFINED_TABLE, "relation", name))
 }
 
 /// Finds a namespace, a type, an extension, statistics or a collation, or for the other kinds any relation.
@@ -295,15 +256,12 @@ pub(crate) fn lock_tables(cx: &mut Context, names: &[Name], mode: ast::LockMode,
 /// `VACUUM` and `ANALYZE` renew the statistics, when a plan next needs them. Storage has no dead rows.
 pub(crate) fn vacuum(cx: &mut Context, tables: &[(Name, Vec<String>)]) -> Result<()> {
     if tables.is_empty() {
-        cx.session.database.statistics.forget(None);
+        crate::statistics::forget(cx, None);
     }
     for (name, columns) in tables.iter().filter(|(name, _)| !names_system_relation(name)) {
         if let Relation::Table(table) = find_relation(cx, name)? {
             columns.iter().try_for_each(|column| find_column(&table.name, &table.columns, column).map(drop))?;
-            cx.schema
-                .with_partitions(table.oid)
-                .into_iter()
-                .for_each(|it| cx.session.database.statistics.forget(Some(it)));
+            cx.schema.with_partitions(table.oid).into_iter().for_each(|it| crate::statistics::forget(cx, Some(it)));
         }
     }
     Ok(())

@@ -61,7 +61,7 @@ fn clear(cx: &mut Context, oid: Oid, is_populated: bool) -> Result<Table> {
 
 fn fill(cx: &mut Context, oid: Oid) -> Result<u64> {
     let table = lookup::table(cx, oid)?;
-    crate::code::as_owner(cx, &table, |cx| run_query(cx, oid))
+    crate::stored::as_owner(cx, &table, |cx| run_query(cx, oid))
 }
 
 fn run_query(cx: &mut Context, oid: Oid) -> Result<u64> {

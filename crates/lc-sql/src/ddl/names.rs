@@ -5,9 +5,9 @@ use lc_sql_txn::{LockMode, LockName, LockWait, StorageId};
 use lc_sql_types::{Result, SqlState, bail};
 
 use super::{lookup, namespace, skip_duplicate};
-use crate::access::OWNER_ROLE;
 use crate::context::Context;
 use crate::schema::{Header, Object, Oid, Schema, Table, clip};
+use crate::state::OWNER_ROLE;
 
 pub(super) const NAME_BYTES_MAX: usize = 63;
 

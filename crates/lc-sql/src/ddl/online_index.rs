@@ -16,7 +16,7 @@ use lc_sql_types::{Result, bail, error};
 use super::{index, lookup, names, save};
 use crate::context::Context;
 use crate::schema::{Index, IndexPhase, Oid, Relation, Table, is_temporary};
-use crate::session::IndexProgress;
+use crate::state::IndexProgress;
 use crate::table::{Backfill, is_wide, record_versions, require_unique_across_partitions, row_count, rules};
 
 const MODE: LockMode = LockMode::ShareUpdateExclusive;

@@ -13,8 +13,8 @@ pub(super) use rules::{check, require_alterable, require_like_parent, require_ot
 
 use super::{column, index, locality, lookup, rights, save};
 use crate::context::Context;
-use crate::schema::{Locality, Method, Oid, PartitionOf, Partitioning, Relation, Table, is_temporary};
-use crate::table::{Bounds, has_misplaced_row, validate_constraint};
+use crate::schema::{Bounds, Locality, Method, Oid, PartitionOf, Partitioning, Relation, Table, is_temporary};
+use crate::table::{has_misplaced_row, validate_constraint};
 
 const LEVELS_MAX: usize = 32;
 

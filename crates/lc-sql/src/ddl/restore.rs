@@ -15,10 +15,11 @@ use lc_sql_types::{Result, error};
 use self::renumbering::Renumbering;
 pub(crate) use self::selection::{Selection, claim_name};
 use super::{RegionPlan, locality, lookup, placement};
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
+use crate::grants::copy_grants;
 use crate::schema::{Locality, Object, PUBLIC, Schema, Table, ZoneConfig};
-use crate::session::{Past, State, copy_grants};
+use crate::state::{Past, State, Use};
 use crate::table::{RowCopy, build_index, copy_partition, rules, validate_constraint};
 
 /// A database at the restored time.

@@ -6,8 +6,9 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Cast, Coercion, Result, SqlState, Type, bail, can_cast, error};
 
 use super::{collation, column, constraint, index, locality, lookup, save, sequence, text, without_position};
-use crate::bind::{Clause, RowExpr, resolve_type};
+use crate::bind::resolve_type;
 use crate::context::Context;
+use crate::expr::{Clause, RowExpr};
 use crate::schema::{Column, ColumnDefault, ColumnId, ConstraintKind, Object, Oid, Policy, Table, View, find_column};
 use crate::table::{rebuild_index, rewrite, validate_constraint};
 

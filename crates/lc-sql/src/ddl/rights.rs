@@ -4,9 +4,10 @@ use lc_acl::Securable;
 use lc_sql_types::{Result, bail, error};
 
 use super::{lookup, noun};
-use crate::access::{self, OWNER_ROLE, Privileges};
+use crate::access::{self, Privileges};
 use crate::context::Context;
 use crate::schema::{Object, Oid};
+use crate::state::OWNER_ROLE;
 
 /// An index belongs to the owner of its table.
 pub(super) fn require_ownership(cx: &Context, oid: Oid) -> Result<()> {

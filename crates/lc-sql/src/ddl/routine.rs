@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use lc_sql_syntax::ast::plpgsql::Code;
 use lc_sql_syntax::ast::{
     self, AlterAction, CreateAggregate, CreateFunction, FunctionBody, FunctionOption, Name, ObjectKind, ParameterMode,
     RoutineName,
@@ -12,12 +13,21 @@ use lc_sql_types::{Error, Result, Signature, Type, Value, Volatility, bail, erro
 
 use super::dependency::Item;
 use super::{drop, lookup, names, namespace, noun, rename, rights, save, text};
-use crate::access::OWNER_ROLE;
-use crate::bind::{Clause, resolve_declared};
+use crate::bind::{resolve_declared, resolve_variable_type};
 use crate::callable::{Callable, rank_in_path};
-use crate::code;
 use crate::context::Context;
+use crate::expr::{Clause, Expr, Op};
 use crate::schema::{Aggregate, Body, Declared, Expression, Function, Header, Object, Oid, Parameter, ParsedBody};
+use crate::state::OWNER_ROLE;
+use crate::statement::Plan;
+use crate::stored;
+
+/// `code/check.rs` implements it.
+pub(crate) trait BodyChecker {
+    /// Checks a new function as PostgreSQL does: the syntax and the variables' types, and in SQL also the statements.
+    /// Returns the plan of the last of those.
+    fn check_body(&mut self, function: &Arc<Function>) -> Result<Option<Arc<Plan>>>;
+}
 
 const PARAMETERS_MAX: usize = 100;
 
@@ -27,7 +37,7 @@ fn invalid(message: impl Into<String>) -> Error {
 
 /// Resolves and locks a type. As in PostgreSQL, a parameter's modifier is ignored.
 fn declared(cx: &mut Context, ty: &ast::VariableType) -> Result<Declared> {
-    let found = lookup::lock_declared(cx, |cx| code::resolve_variable_type(cx, ty, |_| None))?;
+    let found = lookup::lock_declared(cx, |cx| resolve_variable_type(cx, ty, |_| None))?;
     Ok(Declared { typmod: if found.domain.is_some() { found.typmod } else { -1 }, ..found })
 }
 
@@ -118,7 +128,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateFunction) -> Result<()> {
     let mut function = store(cx, function, create.or_replace)?;
     if let Body::Query(query) = function.body.clone() {
         let query = lookup::with_locks(cx, LockMode::AccessShare, |cx| {
-            let plan = code::check_body(cx, &Arc::new(function.clone()))?;
+            let plan = cx.check_body(&Arc::new(function.clone()))?;
             let plan = plan
                 .ok_or_else(|| invalid("SQL function with unquoted function body cannot have polymorphic arguments"))?;
             let query = text::store_query(cx, &parse_query(&query.sql)?, &plan.dependencies)?;
@@ -126,9 +136,9 @@ pub(super) fn create(cx: &mut Context, create: &CreateFunction) -> Result<()> {
         })?;
         function.body = Body::Query(query);
     } else if cx.session.settings.get("check_function_bodies")? == "on" {
-        code::check_body(cx, &Arc::new(function.clone()))?;
+        cx.check_body(&Arc::new(function.clone()))?;
     }
-    function.has_immutable_body = code::has_immutable_body(cx, &Arc::new(function.clone()));
+    function.has_immutable_body = has_immutable_body(cx, &Arc::new(function.clone()));
     save(cx, function)
 }
 
@@ -152,7 +162,7 @@ fn check_types(function: &Function) -> Result<()> {
 
 fn set_option(cx: &Context, function: &mut Function, option: &FunctionOption) -> Result<()> {
     let mut assign = |set: &ast::Set| -> Result<()> {
-        let (name, value) = crate::session::function_setting(cx.session, set)?;
+        let (name, value) = crate::state::settings::function_setting(cx.session, set)?;
         function.settings.retain(|it| it.0 != name);
         function.settings.extend(value.map(|value| (name, value)));
         Ok(())
@@ -202,7 +212,7 @@ fn store(cx: &mut Context, mut function: Function, or_replace: bool) -> Result<F
         None => Ok((None, Vec::new())),
     })?;
     if let Some(old) = old {
-        let hint = format!("Use DROP {} {} first.", old.noun().to_uppercase(), code::signature(cx, &old));
+        let hint = format!("Use DROP {} {} first.", old.noun().to_uppercase(), stored::signature(cx, &old));
         check_replacement(&old, &function).map_err(|error| error.with_hint(hint))?;
         (function.header, function.is_public) = (old.header.clone(), old.is_public);
     }
@@ -308,7 +318,7 @@ fn support_function(cx: &mut Context, name: &Name, types: &[Type]) -> Result<(Ex
 pub(crate) fn find(cx: &Context, kind: ObjectKind, RoutineName { name, parameters }: &RoutineName) -> Result<Oid> {
     lookup::check_database(cx, name)?;
     let inputs = parameters.iter().flatten().filter(|it| it.mode.is_input());
-    let types = inputs.map(|it| code::resolve_variable_type(cx, &it.ty, |_| None).map(Declared::named));
+    let types = inputs.map(|it| resolve_variable_type(cx, &it.ty, |_| None).map(Declared::named));
     let types = types.collect::<Result<Vec<_>>>().map_err(super::without_position)?;
     let namespace = name.schema.as_ref().map(|it| lookup::find_namespace(cx, it)).transpose()?;
     let rank = |it: &Function| {
@@ -423,4 +433,20 @@ pub(crate) fn set_public(cx: &mut Context, oid: Oid, is_public: bool) -> Result<
         Some(function) => save(cx, Function { is_public, ..Function::clone(function) }),
         None => Ok(()),
     }
+}
+
+/// Whether a new function in SQL only evaluates one immutable expression of built-in functions.
+fn has_immutable_body(cx: &mut Context, function: &Arc<Function>) -> bool {
+    let is_one_expression = |code: Arc<Code>| code.body.len() == 1 && code.tables.iter().all(|it| it.ends_with("()"));
+    if function.is_plpgsql() || function.returns_set || !function.code(cx.session).is_ok_and(is_one_expression) {
+        return false;
+    }
+    // A dump creates a function before the objects that it names.
+    let Ok(Some(plan)) = cx.check_body(function) else { return false };
+    plan.as_expression().is_some_and(|value| {
+        let is_stored = |part: &Expr| matches!(part.op, Op::Stored(_));
+        value.ty == function.result.ty
+            && value.volatility() == Volatility::Immutable
+            && value.find(&is_stored).is_none()
+    })
 }

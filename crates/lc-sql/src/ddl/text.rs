@@ -10,10 +10,10 @@ use lc_sql_syntax::{parse_expr, parse_query};
 use lc_sql_txn::LockMode;
 use lc_sql_types::{EnumLabel, Environment, Error, Fields, Moment, Result, Style, Type, TypeKind, Value, Zone, bail};
 
-use super::lookup;
-use super::without_position;
-use crate::bind::{Clause, Dependencies, RowExpr, find_collation, resolve_declared, resolve_type};
+use super::{lookup, without_position};
+use crate::bind::{find_collation, resolve_declared, resolve_type};
 use crate::context::Context;
+use crate::expr::{Clause, Dependencies, RowExpr};
 use crate::schema::{Body, ColumnDefault, ConstraintKind, Expression, KeySource, Object, Oid, Schema, Table, View};
 pub(super) use crate::system::namespace_name;
 

@@ -8,8 +8,8 @@ use lc_sql_types::{Error, Result, Type, bail};
 
 use super::{lookup, member, partitioning, rights, routine, save, text};
 use crate::access::{self, Privileges};
-use crate::bind::Clause;
 use crate::context::Context;
+use crate::expr::Clause;
 use crate::schema::{Object, Table, Trigger, find_column};
 
 pub(super) fn create(cx: &mut Context, create: &CreateTrigger) -> Result<()> {

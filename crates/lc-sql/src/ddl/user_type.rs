@@ -8,8 +8,8 @@ use lc_sql_types::{Error, Result, Type, bail, error};
 
 use super::dependency::{Item, Part};
 use super::{collation, column, constraint, drop, lookup, names, namespace, save, skip_missing, text};
-use crate::bind::Clause;
 use crate::context::Context;
+use crate::expr::Clause;
 use crate::schema::{
     Column, Composite, Constraint, ConstraintKind, Domain, Expression, Header, Object, Oid, Schema, Table, find_column,
 };

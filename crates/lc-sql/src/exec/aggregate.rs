@@ -7,12 +7,13 @@ use std::cmp::Ordering;
 
 use lc_sql_types::{Accumulator, Body, Error, Result, Sorted, Type, Value};
 
-use super::rows::RowSet;
+use super::row_set::RowSet;
 use super::sort::compare;
-use super::spill::{SeenRows, Sorter, Spool};
-use super::{Inputs, Machine, Rows};
-use crate::plan::Callee;
+use super::spill::{SeenRows, Sorter};
+use super::{Inputs, Machine};
+use crate::expr::Callee;
 use crate::plan::node::{Aggregate, AggregateCall};
+use crate::rows::{Rows, Space, Spool};
 
 /// An accumulator whose memory is counted.
 pub(super) struct Running {

@@ -7,9 +7,10 @@ use lc_sql_types::{Result, Value};
 
 use super::sort::compare;
 use super::spill::SeenRows;
-use super::{Inputs, Machine, Spool};
-use crate::plan::Expr;
+use super::{Inputs, Machine};
+use crate::expr::Expr;
 use crate::plan::node::Combine;
+use crate::rows::Spool;
 
 pub(super) fn next_distinct(seen: &mut SeenRows, keys: &[Expr], inputs: &mut Inputs, m: &mut Machine) -> Result<bool> {
     if inputs.starting {

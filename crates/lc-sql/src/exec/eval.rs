@@ -10,8 +10,10 @@ use lc_sql_types::{
 use smallvec::SmallVec;
 
 use super::Machine;
-use crate::domain::conform;
-use crate::plan::{Callee, Expr, Op};
+use crate::expr::{Callee, Expr, Op};
+use crate::rows::Space;
+use crate::stored::Interpreter;
+use crate::table::conform;
 
 /// Results from this size on count against the memory limit even if no operator stores them.
 const LARGE_BYTES: usize = 4 << 10;
@@ -151,7 +153,7 @@ impl Machine<'_, '_> {
             (Op::Call(callee), args) => callee.function.call(&self.call(callee, expr.ty), args)?,
             (Op::Routine(routine), args) if routine.strict && args.iter().any(Value::is_null) => Value::Null,
             (Op::Routine(routine), args) => (routine.call)(self.cx, args)?,
-            (Op::Stored(call), args) => crate::code::call(self.cx, call, args)?,
+            (Op::Stored(call), args) => self.cx.call(call, args)?,
             (Op::RowVersion { storage, is_latest }, [Value::Int(id)]) => {
                 crate::table::row_version(self.cx.txn, self.snapshot, (*storage, id.cast_unsigned()), *is_latest)?
             }

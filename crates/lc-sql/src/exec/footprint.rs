@@ -8,9 +8,10 @@ use lc_sql_types::{Result, Value};
 
 use super::{Machine, Variables};
 use crate::context::Context;
+use crate::expr::Expr;
+use crate::plan::Program;
 use crate::plan::node::{Change, Scan};
 use crate::plan::regions::{TableUse, Write, is_known_early};
-use crate::plan::{Expr, Program};
 use crate::schema::{Oid, Table};
 use crate::table::{likely_partition, nearest, readable};
 

@@ -2,10 +2,11 @@
 
 use lc_sql_types::{Result, SqlState, Value, error, identical};
 
-use super::rows::{RowSet, load};
-use super::spill::{Run, RunReader, Sorter, by_hash};
-use super::{Cursor, Inputs, Machine, Rows, State};
+use super::row_set::RowSet;
+use super::spill::{Sorter, by_hash};
+use super::{Cursor, Inputs, Machine, State};
 use crate::plan::node::{Hash, Join, Step};
+use crate::rows::{Rows, Run, RunReader, Space, load};
 
 /// The runs for which a lazy hash table filters its input instead.
 const LAZY_RUNS: usize = 2;

@@ -7,8 +7,8 @@ use lc_sql_txn::{Format, LockMode, Partition};
 use lc_sql_types::{Result, Value, bail};
 
 use super::{Inputs, Machine};
+use crate::expr::{Expr, Op, Slot};
 use crate::plan::node::{self, Change, CheckMoment, Conflict, Modify, Usage};
-use crate::plan::{Expr, Op, Slot};
 use crate::schema::{Oid, Table};
 use crate::table::{RowId, RowLock, Writer, enter, lock_row, request_rerun, require_unchanged, update_mode};
 

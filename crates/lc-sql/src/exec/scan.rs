@@ -7,12 +7,15 @@ use lc_sql_types::{Body, Error, Result, Value};
 use smallvec::SmallVec;
 
 use super::eval::sorted_set;
-use super::rows::RowSet;
-use super::{Inputs, Machine, Rows};
-use crate::access::{self, Use};
+use super::row_set::RowSet;
+use super::{Inputs, Machine};
+use crate::access;
+use crate::expr::{Expr, Op};
 use crate::plan::node::{Functions, IndexPath, Probe, Scan, SystemScan, TermLookup};
-use crate::plan::{Expr, Op};
+use crate::rows::Rows;
 use crate::schema::Index;
+use crate::state::Use;
+use crate::stored::Interpreter;
 use crate::table::{
     Reader, TermSearch, index_range, likely_partition, readable, request_rerun, require_readable, row_storage,
 };
@@ -281,7 +284,7 @@ fn start_call(call: &Expr, slots: usize, m: &mut Machine) -> Result<CallRows> {
         Op::Stored(stored) if call.returns_set() => {
             let mut args = Vec::new();
             m.eval_into(&call.args, &mut args)?;
-            let mut result = crate::code::call_for_rows(m.cx, stored, &args)?;
+            let mut result = m.cx.call_for_rows(stored, &args)?;
             return Ok(Box::new((0..result.rows.len()).map(move |at| result.rows.get(at).map(<[_]>::to_vec))));
         }
         &Op::Transition(is_new) => {

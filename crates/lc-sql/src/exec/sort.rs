@@ -5,11 +5,11 @@ use std::mem;
 
 use lc_sql_types::{Result, Value, bail};
 
-use super::rows::load;
 use super::spill::Sorter;
-use super::{Inputs, Machine, Rows};
-use crate::plan::Expr;
+use super::{Inputs, Machine};
+use crate::expr::Expr;
 use crate::plan::node::{Limit, Sort, SortKey};
+use crate::rows::{Rows, load};
 
 /// The rows that are sorted between two checks for interrupts.
 const RUN_ROWS: usize = 1 << 16;

@@ -7,9 +7,10 @@ use smallvec::SmallVec;
 
 use super::eval::{has_null, may_equal};
 use super::spill::SeenRows;
-use super::{Cursor, Machine, Spool};
+use super::{Cursor, Machine};
+use crate::expr::{Expr, Op, Slot};
 use crate::plan::node::Usage;
-use crate::plan::{Expr, Op, Slot};
+use crate::rows::Spool;
 
 #[derive(Default)]
 pub(crate) struct State {

@@ -6,9 +6,10 @@ use lc_sql_syntax::ast::{FrameExclusion, FrameUnit};
 use lc_sql_types::{Error, Numeric, Result, SqlState, Value, bail};
 
 use super::aggregate::Running;
-use super::{Inputs, Machine, Spool};
+use super::{Inputs, Machine};
+use crate::expr::{Callee, Expr};
 use crate::plan::node::{Edge, Frame, Window, WindowCall, WindowFunction};
-use crate::plan::{Callee, Expr};
+use crate::rows::Spool;
 
 /// The rows that are read beyond those that the current row needs.
 const BATCH_ROWS: usize = 16;

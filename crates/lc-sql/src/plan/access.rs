@@ -4,13 +4,14 @@ use std::ops::Bound;
 
 use lc_sql_types::{Comparison, Result, Type};
 
+use super::Planner;
 use super::estimate::{ENTRY_COST, FETCH_COST, FEW, Goal, SEEK_COST, TABLE_ROWS_MIN, table_rows};
 use super::logic::implies;
 use super::node::{Estimate, IndexPath, Node, PatternKind, Probe, Scan, SortKey, Step, SystemScan, TermLookup};
 use super::search::Search;
 use super::selectivity::Spread;
-use super::{Expr, Op, Planner, Slot};
-use crate::bind::RowExpr;
+use crate::catalog::RowSource;
+use crate::expr::{Expr, Op, RowExpr, Slot};
 use crate::schema::Table;
 use crate::table::{self, Rules};
 

@@ -5,10 +5,11 @@ use std::mem;
 use lc_sql_syntax::ast::SetOperator;
 use lc_sql_types::{Result, Value, bail};
 
+use super::Planner;
 use super::estimate::{FEW, Goal, HASH_COST, SORT_COST, UNKNOWN_ROWS, evaluation_cost};
 use super::node::{Combine, Estimate, Node, Step};
 use super::order::{last_row_number, use_order};
-use super::{Expr, Op, Planner, Slot, Slots};
+use crate::expr::{Expr, Op, Slot, Slots};
 
 /// Substitution stops at this size, because each level of subqueries can multiply it.
 const SUBSTITUTED_SIZE_MAX: usize = 1000;

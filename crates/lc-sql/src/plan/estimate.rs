@@ -7,9 +7,10 @@ use lc_sql_types::{Result, Type, TypeKind};
 
 use super::node::{Estimate, Scan, SortKey};
 use super::selectivity::{Estimator, Spread};
-use super::{Expr, Op, Planner, Program};
+use super::{Planner, Program};
 use crate::access::{self, Privileges};
 use crate::context::Context;
+use crate::expr::{Expr, Op};
 use crate::statistics::Statistics;
 use crate::table::{readable, row_count};
 
@@ -121,7 +122,7 @@ impl Planner<'_, '_> {
         self.sampled.insert((scan.first, scan.table.oid));
         let partitions = readable(self.cx, scan.table.partitions)?;
         if self.is_explained && is_new {
-            self.cx.session.database.statistics.forget(Some(&scan.table));
+            crate::statistics::forget(self.cx, Some(&scan.table));
         }
         let statistics = Statistics::of(self.cx, &scan.table, partitions)?;
         self.program.statistics.extend(is_new.then(|| Arc::downgrade(&statistics)));

@@ -5,10 +5,11 @@ use std::mem;
 use lc_sql_syntax::ast::{Quantifier, SetOperator};
 use lc_sql_types::Comparison;
 
+use super::Planner;
 use super::estimate::evaluation_cost;
 use super::join::take_hash_keys;
 use super::node::{Change, Combine, Node, Step, Subplan};
-use super::{Expr, Op, Planner, Slot, Slots};
+use crate::expr::{Expr, Op, Slot, Slots};
 
 /// True if the value is the same throughout an execution.
 fn is_invariant(expr: &Expr) -> bool {

@@ -8,11 +8,12 @@ use std::mem;
 
 use lc_sql_types::{Result, Type};
 
+use super::Planner;
 use super::estimate::{Goal, HASH_COST};
 use super::join_graph::{Graph, reduce_outer_join};
 use super::node::{Estimate, Hash, Node, Step};
 use super::regions::distance_cost;
-use super::{Expr, Planner, Slot, Slots};
+use crate::expr::{Expr, Slot, Slots};
 
 /// The number of first leaves that are tried, times the number of leaves.
 const SEARCH_STEPS_MAX: usize = 100;

@@ -9,7 +9,7 @@ use super::logic::{rejects_null, weakened};
 use super::node::{Node, Step};
 use super::regions::is_known_early;
 use super::selectivity::Estimator;
-use super::{Expr, Op, Slot, Slots};
+use crate::expr::{Expr, Op, Slot, Slots};
 
 /// No conditions are derived once a join has this many conditions.
 const CONDITIONS_MAX: usize = 256;

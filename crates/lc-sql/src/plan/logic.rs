@@ -5,9 +5,8 @@ use std::mem;
 use lc_sql_syntax::ast::{IsTest, Quantifier};
 use lc_sql_types::{Comparison, Result, Type, Value, Volatility};
 
-use super::{Expr, Op};
 use crate::context::Context;
-use crate::exec::evaluate;
+use crate::expr::{Evaluator, Expr, Op};
 
 /// A folded constant may be this much larger than its arguments. A plan's memory is not counted while it is cached.
 const GROWTH_BYTES_MAX: usize = 256;
@@ -44,7 +43,7 @@ pub(crate) fn simplify(cx: &mut Context, expr: &mut Expr) -> Result<()> {
         && let Some(bytes) =
             expr.args.iter().map(|arg| arg.as_constant().map(Value::memory_bytes)).sum::<Option<usize>>()
     {
-        let value = evaluate(cx, expr, &[])?;
+        let value = cx.evaluate(expr, &[])?;
         if value.memory_bytes() <= bytes + GROWTH_BYTES_MAX {
             (expr.op, expr.args) = (Op::Constant(value), vec![]);
         }

@@ -4,8 +4,9 @@ use std::mem;
 
 use lc_sql_types::{Comparison, Value};
 
+use super::Planner;
 use super::node::{Node, Step, Subplan, Usage};
-use super::{Expr, Op, Planner, Slots};
+use crate::expr::{Expr, Op, Slots};
 
 /// An `IN` or `EXISTS` whose rows are tied to the outer query only by equalities.
 struct SemiJoin {

@@ -10,9 +10,9 @@ use lc_sql_syntax::ast::{FrameExclusion, FrameUnit, LockWait, SetOperator};
 use lc_sql_txn::LockMode;
 use lc_sql_types::{KeyOrder, Type};
 
-use super::expr::{Callee, Expr, Slot};
+use crate::catalog::SystemTable;
+use crate::expr::{Callee, Expr, Slot};
 use crate::schema::Table;
-use crate::system::SystemTable;
 use crate::table::{Arbiters, Random};
 
 #[derive(Clone, Default)]

@@ -3,10 +3,11 @@
 use lc_sql_syntax::ast::{FrameUnit, SetOperator};
 use lc_sql_types::{Collation, Comparison, KeyOrder, Result, Type};
 
+use super::Planner;
 use super::choose::substituted;
 use super::estimate::{FEW, Goal};
 use super::node::{Aggregate, Combine, Edge, Estimate, Node, SortKey, Step, Window, WindowCall, WindowFunction};
-use super::{Expr, Op, Planner, Slots};
+use crate::expr::{Expr, Op, Slots};
 
 impl Goal {
     /// The first keys, as far as they can be expressed for the input of a step.

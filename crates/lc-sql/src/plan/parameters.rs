@@ -7,9 +7,9 @@ use lc_sql_types::{Comparison, Result, Value, Volatility};
 
 use super::estimate::FEW;
 use super::selectivity::{Estimator, Spread};
-use super::{Expr, Op, Planner, Program, Slot};
+use super::{Planner, Program};
 use crate::context::Context;
-use crate::exec::evaluate_with;
+use crate::expr::{Evaluator, Expr, Op, Slot};
 
 /// Estimates that differ by less than this factor lead to the same plan.
 const STEP: f64 = 8.0;
@@ -56,7 +56,7 @@ fn computed(cx: &mut Context, expr: &Expr, parameters: &[Value]) -> Result<Optio
     if let Op::Parameter(at) = expr.op {
         return Ok(parameters.get(at).cloned());
     }
-    evaluate_with(cx, expr, parameters)
+    cx.evaluate_with(expr, parameters)
         .map(Some)
         .or_else(|error| if error.state.code().starts_with("57") { Err(error) } else { Ok(None) })
 }

@@ -7,12 +7,13 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{IsTest, SetOperator, Strategy};
 use lc_sql_types::{Comparison, Result, Type};
 
+use super::Planner;
 use super::estimate::Goal;
 use super::node::{Combine, Node, Scan, Step};
 use super::search::Search;
-use super::{Expr, Op, Planner};
-use crate::schema::{Oid, Table};
-use crate::table::{KeyTest, Pruning, Router, router};
+use crate::expr::{Expr, Op, Router};
+use crate::schema::{KeyTest, Oid, Pruning, Table};
+use crate::table::router;
 
 /// Collects what conditions say about the key of one partitioned table.
 struct Analysis<'a> {

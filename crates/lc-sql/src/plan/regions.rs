@@ -5,9 +5,9 @@ use std::sync::Arc;
 use lc_sql_types::{Type, TypeKind};
 
 use super::node::{Change, Modify, Node, Probe, Scan, Step};
-use super::{Expr, Op, Slot, Slots};
+use crate::expr::{Expr, Op, Router, Slot, Slots};
 use crate::schema::Table;
-use crate::table::{Router, Rules, is_wide, may_be_random};
+use crate::table::{Rules, is_wide, may_be_random};
 
 /// The cost of asking other regions. It is paid once, however often the scan runs.
 const ALL_REGIONS_COST: f64 = 100_000.0;

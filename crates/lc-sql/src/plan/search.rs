@@ -7,7 +7,7 @@ use lc_sql_types::{Collation, Comparison, Terms, Type, Value, like_prefix, regex
 
 use super::node::{PatternKind, Probe, Scan};
 use super::regions::generated_region;
-use super::{Expr, Op, Slot};
+use crate::expr::{Expr, Op, Slot};
 use crate::table::Rules;
 
 impl PatternKind {

@@ -7,7 +7,7 @@ use lc_sql_syntax::ast::IsTest;
 use lc_sql_types::{Comparison, Type, TypeKind, Value};
 
 use super::estimate::FEW;
-use super::{Expr, Op, Slot};
+use crate::expr::{Expr, Op, Slot};
 use crate::statistics::Distribution;
 
 /// The guesses for a range with one bound, and with two.

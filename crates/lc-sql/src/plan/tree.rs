@@ -7,7 +7,7 @@ use lc_sql_types::{KeyOrder, Type};
 use super::node::{
     AggregateCall, Combine, Edge, Estimate, Join, Limit, Node, Probe, Scan, Sort, SortKey, Step, Subplan, Window,
 };
-use super::{Expr, Slot, Slots};
+use crate::expr::{Expr, Slot, Slots};
 
 impl Scan {
     pub fn region(&self) -> Option<Slot> {

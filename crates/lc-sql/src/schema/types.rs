@@ -161,10 +161,10 @@ impl Schema {
     /// Always the same instance for a type, so that values with these fields are quickly recognized.
     pub fn fields(&self, ty: Type) -> Option<Fields> {
         let oid = ty.definition().filter(|oid| self.object(*oid).is_some())?;
-        if let Some(fields) = self.rules.fields.read().get(&oid) {
+        if let Some(fields) = self.derived.fields.read().get(&oid) {
             return Some(fields.clone());
         }
         let fields = || self.attributes(ty).map(|column| (column.name.clone(), column.ty)).collect();
-        Some(self.rules.fields.write().entry(oid).or_insert_with(fields).clone())
+        Some(self.derived.fields.write().entry(oid).or_insert_with(fields).clone())
     }
 }

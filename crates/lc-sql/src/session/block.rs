@@ -7,11 +7,12 @@ use lc_sql_txn::{CommitId, Freshness, LockMode, LockName, LockWait};
 use lc_sql_types::{Error, Result, bail, error};
 use serde::{Deserialize, Serialize};
 
+use super::Session;
 use super::routing::MOVABLE_SAVEPOINTS_MAX;
-use super::settings::Layers;
-use super::{Mark, Session};
+use crate::state::settings::Layers;
+use crate::state::{Deferred, Mark};
 use crate::statement::freshness_of;
-use crate::table::{self, Deferred};
+use crate::table;
 
 /// Shared by the transactions that are committing the move of a table. No object has this oid.
 const MOVES_LOCK: LockName = LockName::Object(0);

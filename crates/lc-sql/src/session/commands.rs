@@ -5,14 +5,12 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, Ddl, Discard, Statement};
 use lc_sql_types::{Error, Result, Type, Value};
 
-use super::activity::CopyProgress;
 use super::confirmation::confirmed;
 use super::cursor::{self, Cursor};
-use super::{Outcome, Output, Parsed, Role, Scope, Session, settings};
+use super::{Outcome, Output, Role, Scope, Session};
 use crate::copy::{CopyIn, CopyOut};
-use crate::sequence::SequenceValues;
-use crate::statement::ResultColumn;
-use crate::{bind, ddl, table};
+use crate::state::{CopyProgress, Parsed, ResultColumn, SequenceValues, settings};
+use crate::{bind, ddl, table, users};
 
 impl Session {
     /// Executes a statement that returns no rows, and returns its tag.
@@ -142,7 +140,7 @@ impl Session {
                 "DISCARD ALL"
             }
             Discard::Plans => {
-                self.state.prepared.values_mut().for_each(|prepared| prepared.planned = None);
+                self.plans.clear();
                 "DISCARD PLANS"
             }
             Discard::Sequences => {
@@ -217,6 +215,16 @@ impl Session {
         }
         self.copy = Some((copy, Scope::of(cx)));
         Ok(Outcome::CopyIn)
+    }
+
+    fn change_access(&mut self, statement: &lc_sql_syntax::ast::Access) -> Result<&'static str> {
+        let (tag, is_deferred) = (users::authorize(&self.state, &self.txn, statement)?, self.is_in_block());
+        // Read before the schema, so that the schema has every living object that a grant names.
+        let directory = self.state.directory().unwrap_or_default();
+        if !users::change_roles(&mut self.state, &directory, statement, is_deferred)? {
+            users::change_privileges(&mut self.schema_context()?, &directory, statement, is_deferred)?;
+        }
+        Ok(tag)
     }
 }
 

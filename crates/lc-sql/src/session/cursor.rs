@@ -10,10 +10,9 @@ use lc_sql_txn::Snapshot;
 use lc_sql_types::{Error, Result, VALUE_BYTES_MAX, Value, bail, error};
 
 use super::portal::{Portal, Stage};
-use super::{Formats, Outcome, Output, Parsed, Scope, Session};
-use crate::code::CodeCursor;
+use super::{Formats, Outcome, Output, Scope, Session};
 use crate::context::Context;
-use crate::exec::StoredRows;
+use crate::state::{CodeCursor, DeclaredCursor, Parsed, StoredRows};
 use crate::statement::{Execution, Plan};
 
 /// The most that a cursor without `SCROLL` keeps in order to go back. Most are read once, from a large table.
@@ -67,7 +66,7 @@ impl Cursor {
     fn store_rest(&mut self, cx: &mut Context) -> Result<()> {
         if let Some(execution) = &mut self.execution {
             while let Some(row) = execution.next(cx)? {
-                self.stored.push(cx, row)?;
+                self.stored.push(&cx.session.engine, row)?;
             }
             self.end_execution();
         }
@@ -94,7 +93,7 @@ impl Cursor {
                 if let Some(row) = execution.next(cx)? {
                     self.position += 1;
                     self.is_scrollable = self.is_scrollable
-                        && self.stored.push(cx, row).is_ok()
+                        && self.stored.push(&cx.session.engine, row).is_ok()
                         && self.stored.rows.bytes() <= PASSED_BYTES_MAX;
                     if !self.is_scrollable && (std::mem::replace(&mut self.skipped, self.position) == 0) {
                         self.stored = StoredRows::default();
@@ -133,16 +132,6 @@ impl Cursor {
             _ => (offset + 1, -1),
         }
     }
-}
-
-/// A row of `pg_cursors`.
-pub(crate) struct DeclaredCursor {
-    pub name: String,
-    pub text: String,
-    pub is_held: bool,
-    pub is_binary: bool,
-    pub scrolls: bool,
-    pub created_micros: i64,
 }
 
 impl Session {

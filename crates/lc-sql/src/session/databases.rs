@@ -4,9 +4,10 @@ use lc_sql_syntax::ast::{self, DatabaseRegions, NamedOption, RegionAction, Set};
 use lc_sql_txn::Format;
 use lc_sql_types::{Error, Result, SqlState, bail, error};
 
-use super::{DatabaseChange, DatabaseInfo, DatabaseLocale, Session, locale, settings};
+use super::Session;
 use crate::ddl::check_first_regions;
 use crate::schema::{RegionChange, Survival};
+use crate::state::{DatabaseChange, DatabaseInfo, DatabaseLocale, locale, settings};
 
 fn goal(given: ast::Survival) -> Survival {
     match given {

@@ -8,12 +8,14 @@ use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::confirmation::{Confirmed, confirmed};
 use super::cursor::Cursor;
-use super::prepared::{Columns, Parsed, Planned, executed};
+use super::prepared::{Columns, Planned};
 use super::{Scope, Session, Status};
-use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
+use crate::expr::{Clause, RowExpr};
 use crate::memory::Reservation;
-use crate::statement::{Command, Execution, Plan, ResultColumn};
+use crate::parse::executed;
+use crate::state::{Parsed, ResultColumn};
+use crate::statement::{Command, Execution, Plan};
 
 const PORTALS_MAX: usize = 1000;
 
@@ -70,7 +72,7 @@ pub(super) struct Portal {
     /// The savepoints before its creation; `None` once its transaction has committed.
     pub savepoint_count: Option<u64>,
     /// Keeps a cursor in `pg_cursors`.
-    pub shown: Option<Arc<super::cursor::DeclaredCursor>>,
+    pub shown: Option<Arc<crate::state::DeclaredCursor>>,
     /// For the parameters of a named portal.
     memory: Option<Reservation>,
 }

@@ -2,34 +2,20 @@
 
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::{Access, Expr, Statement, Transaction};
+use lc_sql_syntax::ast::{Access, Statement, Transaction};
 use lc_sql_types::{Error, Result, Type, bail, error};
 
-use super::meter::Shape;
-use super::{Scope, Session, commands, users};
+use super::{Scope, Session, commands};
 use crate::context::Context;
-use crate::memory::Reservation;
-use crate::statement::{Plan, ResultColumn};
+use crate::parse::{executed, has_plan};
+use crate::state::{Parsed, Prepared, ResultColumn, Shape};
+use crate::statement::Plan;
 
 /// The text of a session's named statements. A plan takes about a hundred times as much memory.
 const TEXT_BYTES_MAX: usize = 4 << 20;
 
 /// The columns of a statement's rows, if it returns any.
 pub(super) type Columns = Option<Arc<[ResultColumn]>>;
-
-/// A statement with its text.
-pub struct Parsed {
-    pub(super) text: Arc<str>,
-    /// The text for other sessions. It has no values if one of them is a password.
-    pub(super) shown: Arc<str>,
-    /// `None` for an empty query.
-    pub(super) statement: Option<Statement>,
-    /// The bare names of the relations whose rows it reads or changes.
-    pub(super) tables: Vec<String>,
-    pub(super) shape: Shape,
-    /// Shared by the statements of one text.
-    memory: Arc<Reservation>,
-}
 
 impl Parsed {
     /// The statement inside a `PREPARE`.
@@ -83,23 +69,6 @@ impl Parsed {
     }
 }
 
-pub(crate) fn has_plan(statement: &Statement) -> bool {
-    match statement {
-        Statement::Call(_) | Statement::Do(_) | Statement::Notify { .. } | Statement::ImportSnapshot(_) => true,
-        Statement::Explain { .. } => executed(statement).is_none(),
-        _ => statement.is_preparable(),
-    }
-}
-
-/// The name and the arguments of an `EXECUTE`, also inside `EXPLAIN`.
-pub(super) fn executed(statement: &Statement) -> Option<(&String, &[Expr])> {
-    match statement {
-        Statement::Execute { name, args } => Some((name, args)),
-        Statement::Explain { statement, .. } => executed(statement),
-        _ => None,
-    }
-}
-
 #[derive(Clone)]
 pub(super) struct Planned {
     pub plan: Arc<Plan>,
@@ -113,28 +82,6 @@ impl Planned {
     }
 }
 
-/// A statement of a `Parse` message or of `PREPARE`. One from another node is parsed and planned at its first use.
-pub(crate) struct Prepared {
-    pub text: Arc<str>,
-    pub parameters: Vec<Type>,
-    pub from_sql: bool,
-    /// Whether the client's node has kept the text, because it names a restricted table.
-    pub(super) is_withheld: bool,
-    /// The client relies on these types, so a new plan must keep them.
-    pub(super) result_oids: Vec<u32>,
-    pub(super) parsed: Option<Arc<Parsed>>,
-    pub(super) planned: Option<Planned>,
-}
-
-impl Prepared {
-    /// The text for `pg_prepared_statements`. A reply can be stored with a commit, so it must have no password.
-    pub fn shown(&self, session: &super::State) -> Result<Arc<str>> {
-        let (script, _memory) = crate::parse::script(session, &self.text)?;
-        let has_password = script.statements.iter().any(|(statement, _)| users::has_password(statement));
-        Ok(if has_password { lc_sql_syntax::normalize(&self.text).into() } else { self.text.clone() })
-    }
-}
-
 impl Session {
     /// Splits a text into its statements. An empty text gives one empty statement.
     pub(super) fn parse(&mut self, text: &str) -> Result<Vec<Parsed>> {
@@ -144,7 +91,7 @@ impl Session {
         }
         let (text, memory) = (Arc::<str>::from(text), Arc::new(memory));
         let mut shown = text.clone();
-        if script.statements.iter().any(|(statement, _)| users::has_password(statement)) {
+        if script.statements.iter().any(|(statement, _)| crate::parse::has_password(statement)) {
             self.transferred.has_new_password = true;
             shown = lc_sql_syntax::normalize(&text).into();
         }
@@ -235,16 +182,9 @@ impl Session {
         let (text, result_oids) = (parsed.text.clone(), planned.as_ref().map(Planned::result_oids).unwrap_or_default());
         self.replace_statement(
             name,
-            Some(Prepared {
-                text,
-                parameters,
-                from_sql,
-                is_withheld: false,
-                result_oids,
-                parsed: Some(parsed),
-                planned,
-            }),
+            Some(Prepared { text, parameters, from_sql, is_withheld: false, result_oids, parsed: Some(parsed) }),
         );
+        self.plans.extend(planned.map(|it| (name.to_owned(), it)));
         Ok(())
     }
 
@@ -263,6 +203,7 @@ impl Session {
         self.state.prepared_bytes += bytes(&new);
         self.state.prepared_bytes -= bytes(&self.state.prepared.remove(name));
         self.state.prepared.extend(new.map(|it| (name.to_owned(), it)));
+        self.plans.remove(name);
         self.transferred.note_statement(name);
     }
 
@@ -287,7 +228,7 @@ impl Session {
 
     /// The plan of a prepared statement that has one, for the current schema.
     pub(super) fn current_plan(&mut self, name: &str) -> Result<(Planned, Scope)> {
-        let (parsed, cached) = (self.parsed(name)?, self.prepared(name)?.planned.clone());
+        let (parsed, cached) = (self.parsed(name)?, self.plans.get(name).cloned());
         let scope = Scope::of(self.context()?);
         self.residency.note_use(&parsed);
         let mut cx = scope.context(&self.txn, &mut self.state);
@@ -299,14 +240,14 @@ impl Session {
         }
         let declared = cx.session.prepared[name].parameters.clone();
         let (planned, scope) = (parsed.plan(&mut cx, &declared, false)?, Scope::of(cx));
-        let prepared = self.prepared(name)?;
-        if prepared.result_oids != planned.result_oids() {
+        if self.prepared(name)?.result_oids != planned.result_oids() {
             let mut error = error!(FEATURE_NOT_SUPPORTED, "cached plan must not change result type");
             // asyncpg and JDBC recognize this error by its routine, and prepare the statement again.
             error.routine = Some("RevalidateCachedQuery");
             return Err(error);
         }
-        Ok((prepared.planned.insert(planned).clone(), scope))
+        self.plans.insert(name.to_owned(), planned.clone());
+        Ok((planned, scope))
     }
 
     /// The plan of `outer`, which executes or explains the prepared statement `name`.

@@ -4,14 +4,14 @@
 //! transaction must find the same table, or somebody has asked with `LOCK` to keep readers out.
 
 use lc_sql_syntax::ast::CopySource;
-use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, ReadLock, Snapshot, Transaction};
+use lc_sql_txn::Freshness;
 use lc_sql_types::Result;
 
 use super::prepared::Planned;
 use super::{Scope, Session, Status};
-use crate::ddl::find_relation;
-use crate::schema::{Oid, Schema, with_sources};
-use crate::statement::Plan;
+use crate::lookup::find_relation;
+use crate::schema::Oid;
+use crate::statement::{Plan, lock_for_reading};
 
 impl Session {
     /// Plans a statement, and locks what it reads. Plans it again if that may have changed before the locks.
@@ -59,27 +59,4 @@ impl Session {
     ) -> Result<bool> {
         lock_for_reading(&self.txn, relations, schema, snapshot, self.stays_here())
     }
-}
-
-pub(super) fn lock_for_reading(
-    txn: &Transaction,
-    relations: impl Iterator<Item = Oid>,
-    schema: &Schema,
-    snapshot: &Snapshot,
-    keeps_locks: bool,
-) -> Result<bool> {
-    let mut outcome = ReadLock::Unchanged;
-    for oid in relations.flat_map(|oid| with_sources(schema, oid)) {
-        let partitions = schema.table(oid).map_or(Partitions::NONE, |table| table.partitions);
-        outcome = outcome.max(txn.lock_for_reading(oid, partitions | Partition::MAIN)?);
-    }
-    if !keeps_locks {
-        txn.release_read_locks(0);
-    }
-    Ok(match outcome {
-        _ if txn.isolation() != Isolation::ReadCommitted => false,
-        ReadLock::Unchanged => false,
-        ReadLock::Granted => txn.schema_version(snapshot)? != txn.schema_version(&txn.current_in(Partitions::NONE)?)?,
-        ReadLock::Awaited => true,
-    })
 }

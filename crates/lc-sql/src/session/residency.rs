@@ -11,10 +11,11 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, error};
 use serde::{Deserialize, Serialize};
 
-use super::prepared::executed;
-use super::{Parsed, Role, Session, State};
+use super::{Role, Session};
+use crate::catalog;
+use crate::parse::executed;
 use crate::schema::{Object, Oid, Regions, Schema};
-use crate::system;
+use crate::state::{Parsed, State};
 
 /// The restricted data that the client's region stores, according to one schema.
 #[derive(Default)]
@@ -85,7 +86,7 @@ impl Residency {
         let functions =
             schema.objects().filter_map(|it| schema.function(it.header().oid)).filter(|_| !self.occupied.is_empty());
         for function in functions {
-            let names = crate::code::tables_of(schema, session, function);
+            let names = crate::stored::tables_of(schema, session, function);
             let [direct, linked] = [&self.relations, &self.linked].map(|known| {
                 names.iter().filter_map(|it| known.get(it)).flat_map(|it| it.iter()).collect::<Partitions>()
             });
@@ -285,7 +286,7 @@ impl Session {
     /// An unknown name may be that of a restricted table, misspelled.
     fn check_known(&self, tables: &[String], ctes: &[String]) -> Result<()> {
         let known: BTreeSet<_> = ctes.iter().chain(&self.residency.reported.new).collect();
-        let exists = |name| self.state.schemas.last().has_relation_named(name) || system::table_named(name).is_some();
+        let exists = |name| self.state.schemas.last().has_relation_named(name) || catalog::table_named(name).is_some();
         match tables.iter().find(|&name| !name.ends_with("()") && !known.contains(name) && !exists(name.as_str())) {
             Some(name) => Err(error!(UNDEFINED_TABLE, "relation \"{name}\" does not exist")),
             None => Ok(()),

@@ -6,10 +6,11 @@ use lc_sql_syntax::ast::Name;
 use lc_sql_txn::{Format, Snapshot, StoredMaps};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
-use super::{DatabaseChange, Session};
+use super::Session;
 use crate::context::Context;
 use crate::ddl::restore::{self, Restore, Selection};
 use crate::schema::Schema;
+use crate::state::DatabaseChange;
 use crate::table::{RowErasure, leave_out_erased};
 
 impl Session {

@@ -8,10 +8,11 @@ use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, PrimaryFault};
 use lc_sql_types::{Result, Value, bail, error};
 
 use super::portal::{Portal, Stage};
-use super::{Parsed, Session, Status};
+use super::{Session, Status};
 use crate::context::Context;
 use crate::copy::CopyIn;
 use crate::schema::{Regions, Schema};
+use crate::state::Parsed;
 use crate::statement::{Plan, Route};
 
 /// An unpinned transaction takes this many savepoints along to its home.
@@ -367,7 +368,7 @@ fn script_needs(cx: &mut Context, statements: &[Parsed]) -> Result<Needs> {
     for parsed in statements {
         cx.check_interrupts()?;
         let needs = match &parsed.statement {
-            Some(statement) if super::has_plan(statement) && !matches!(statement, Statement::Explain { .. }) => {
+            Some(statement) if crate::parse::has_plan(statement) && !matches!(statement, Statement::Explain { .. }) => {
                 parsed.plan(cx, &[], false).and_then(|it| Needs::of(cx, &it.plan, &[])).unwrap_or(Needs::PRIMARY)
             }
             Some(Statement::Copy(copy)) => Needs::of_copy(cx, copy).unwrap_or(Needs::PRIMARY),

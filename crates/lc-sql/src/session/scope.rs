@@ -6,9 +6,10 @@ use std::time::Duration;
 use lc_sql_txn::{Freshness, Isolation, Partition, Partitions, Snapshot, Transaction, Waiter as _};
 use lc_sql_types::Result;
 
-use super::{Role, Session, State};
+use super::{Role, Session};
 use crate::context::Context;
 use crate::schema::Schema;
+use crate::state::State;
 
 const RECOVERY_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 const RECOVERY_CHECKS_MAX: u32 = 600;
@@ -27,13 +28,6 @@ impl Scope {
 
     pub fn context<'a>(self, txn: &'a Transaction, session: &'a mut State) -> Context<'a> {
         Context { txn, snapshot: self.snapshot, schema: self.schema, session }
-    }
-}
-
-impl State {
-    pub(super) fn schema_at(&mut self, txn: &Transaction, snapshot: &Snapshot) -> Result<Arc<Schema>> {
-        let schema = self.schemas.load(txn, snapshot)?;
-        Ok(if schema.regions().is_some() { self.schemas.follow(self.host.cluster()) } else { schema })
     }
 }
 

@@ -5,7 +5,8 @@ use std::collections::BTreeMap;
 use lc_sql_txn::{Direction, Format, KeyRange, Partition, Scan, SequenceState, Snapshot, StorageId, StoredMaps, Visit};
 use lc_sql_types::{Error, Result, bail};
 
-use super::{DatabaseChange, DatabaseInfo, DatabaseLocale, IS_RESTORING, Past, Session};
+use super::Session;
+use crate::state::{DatabaseChange, DatabaseInfo, DatabaseLocale, IS_RESTORING, Past};
 
 struct Template {
     session: Session,

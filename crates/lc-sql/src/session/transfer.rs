@@ -7,12 +7,10 @@ use lc_sql_types::{Error, Result, Type};
 use serde::{Deserialize, Serialize};
 
 use super::block::Staleness;
-use super::prepared::Prepared;
 use super::residency::Reported;
-use super::seed::Seed;
-use super::settings::Layers;
 use super::{Border, Role, Session, Status};
-use crate::sequence::SequenceValues;
+use crate::state::settings::Layers;
+use crate::state::{Prepared, Seed, SequenceValues};
 
 /// With more changed statements, the next transfer has all of them.
 const CHANGES_MAX: usize = 1000;
@@ -184,14 +182,6 @@ impl From<Source> for Prepared {
         let parameters =
             parameters.into_iter().map(|(code, is_array)| Type::from_code(code, is_array).unwrap_or(Type::UNKNOWN));
         let (is_withheld, text) = (text.is_none(), text.unwrap_or_default());
-        Prepared {
-            text,
-            parameters: parameters.collect(),
-            from_sql,
-            is_withheld,
-            result_oids: results,
-            parsed: None,
-            planned: None,
-        }
+        Prepared { text, parameters: parameters.collect(), from_sql, is_withheld, result_oids: results, parsed: None }
     }
 }

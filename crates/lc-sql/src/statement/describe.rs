@@ -7,9 +7,10 @@ use lc_sql_types::{Comparison, Result, Value, quote_literal};
 
 use super::route::home_regions;
 use crate::exec::{Cursor, Machine};
+use crate::expr::{Expr, Op, Slot};
+use crate::plan::Program;
 use crate::plan::node::{Combine, Estimate, Hash, Join, Node, Scan, SortKey, Step, Subplan, Usage, WindowFunction};
 use crate::plan::regions::TableUse;
-use crate::plan::{Expr, Op, Program, Slot};
 
 /// A computed value is shown as its expression up to this length, and otherwise by its number.
 const NAME_BYTES_MAX: usize = 200;

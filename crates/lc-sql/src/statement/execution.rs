@@ -10,10 +10,12 @@ use lc_sql_types::{Result, Value, bail};
 use super::{Command, Plan};
 use crate::access;
 use crate::context::Context;
-use crate::exec::{Cursor, Footprint, Machine, Spool, Variables};
+use crate::exec::{Cursor, Footprint, Machine, Variables};
+use crate::rows::Spool;
 use crate::schema::{ColumnId, Oid, is_temporary};
+use crate::state::Attempt;
 use crate::table::{
-    Attempt, batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
+    batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
     require_unrestricted, rerunnable,
 };
 

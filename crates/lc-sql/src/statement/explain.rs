@@ -6,11 +6,11 @@ use lc_sql_syntax::ast::NamedOption;
 use lc_sql_types::{Error, Result, Type, bail, error};
 use serde_json::{Map, Value as Json, json};
 
-use super::ResultColumn;
 use super::describe::{Entry, describe};
 use super::route::{Distance, is_forwarded};
 use crate::exec::{Cursor, Machine};
 use crate::plan::Program;
+use crate::state::ResultColumn;
 
 /// Keeps the text of a very deep plan from growing quadratically.
 const INDENT_MAX: usize = 600;

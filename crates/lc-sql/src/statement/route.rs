@@ -12,7 +12,7 @@ use crate::exec::Footprint;
 use crate::plan::node::Change;
 use crate::plan::regions::{TableUse, Write};
 use crate::schema::Schema;
-use crate::session::State;
+use crate::state::State;
 use crate::table::{child_partitions, key_partition, nearest};
 
 pub(crate) struct Route {

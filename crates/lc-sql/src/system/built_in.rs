@@ -6,7 +6,7 @@ use std::sync::LazyLock;
 use lc_sql_types::{Body, Interval, Result, SearchConfig, Type, TypeKind, Volatility, Zone};
 
 use super::scan::{Rows, vector};
-use crate::routine::Routine;
+use crate::routine::{Registry, Routine};
 use crate::schema::{Index, IndexKey, Method, Oid, PG_CATALOG, SYSTEM_OWNER, Schema, operator_class};
 
 pub(super) const HEAP: Oid = 2;

@@ -9,7 +9,7 @@ use super::relations::storage;
 use super::scan::{Rows, all_relations, array};
 use crate::context::Context;
 use crate::schema::Oid;
-use crate::session::{DatabaseLocale, Locked, UserInfo};
+use crate::state::{DatabaseLocale, Locked, UserInfo};
 
 /// The number of the only encoding.
 const UTF8: i64 = 6;
@@ -154,7 +154,7 @@ pub(super) fn copy_progress(rows: &mut Rows) -> Result<()> {
     Ok(())
 }
 
-fn database_oid(databases: &[crate::DatabaseInfo], session: &crate::session::Activity) -> Option<u32> {
+fn database_oid(databases: &[crate::DatabaseInfo], session: &crate::state::Activity) -> Option<u32> {
     databases.iter().find(|database| database.name == session.database).map(|database| database.oid)
 }
 
@@ -191,7 +191,7 @@ pub(super) fn locks(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn prepared_statements(rows: &mut Rows) -> Result<()> {
     for (name, prepared) in rows.cx.session.prepared.iter().filter(|(name, _)| !name.is_empty()) {
-        let text = prepared.shown(rows.cx.session)?;
+        let text = crate::parse::shown(rows.cx.session, &prepared.text)?;
         row! { rows;
             name: &**name, statement: &*text,
             parameter_types: array(prepared.parameters.iter().map(|ty| ty.oid())), from_sql: prepared.from_sql,

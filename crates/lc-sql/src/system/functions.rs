@@ -7,8 +7,8 @@ use super::information_schema::writable_events;
 use super::scan::{all_relations, array};
 use super::{
     acl, built_in, cluster, definition, deparse, members, names, partitioning, privileges, relations, routines, sizes,
-    table_named,
 };
+use crate::catalog::table_named;
 use crate::context::Context;
 use crate::routine::Routine;
 use crate::schema::{Object, Oid, Relation, is_temporary};
@@ -151,13 +151,6 @@ pub(crate) static ROUTINES: &[Routine] = routines! {
     ..Routine::new("format_type", &[Type::OID, Type::INT4], Type::TEXT, format_type).lax()
 };
 
-/// The subscript of a `name`, which counts bytes from 0.
-pub(crate) static NAME_BYTE: Routine = Routine::new("name_byte", &[Type::NAME, Type::INT4], Type::CHAR, |cx, args| {
-    let position @ 0..64 = args[1].as_int()? else { return Ok(Value::Null) };
-    let byte = args[0].as_str()?.as_bytes().get(position as usize).unwrap_or(&0);
-    Value::from_text_with(&format!("\\{byte:03o}"), Type::CHAR, -1, cx)
-});
-
 /// The first argument.
 fn oid(args: &[Value]) -> Result<Oid> {
     Ok(args[0].as_int()? as Oid)
@@ -190,7 +183,7 @@ fn format_type(cx: &mut Context, args: &[Value]) -> Result<Value> {
     Ok(match cx.schema.type_with_oid(oid as Oid) {
         Some(ty) => names::type_name(cx, ty, typmod).into(),
         None if oid == 0 => Value::text("-"),
-        None => super::absent_types::name_of(oid as Oid).unwrap_or_else(|| "???".to_owned()).into(),
+        None => crate::catalog::absent_types::name_of(oid as Oid).unwrap_or_else(|| "???".to_owned()).into(),
     })
 }
 

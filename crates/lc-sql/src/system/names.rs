@@ -4,10 +4,12 @@ use lc_sql_syntax::ast::Name;
 use lc_sql_syntax::{parse_name, parse_type, quote_ident};
 use lc_sql_types::{Collation, Error, Result, Type, bail, error};
 
-use super::{NAMESPACES, TABLES, built_in, cluster, table};
+use super::{built_in, cluster};
 use crate::bind::{find_collation, resolve_declared};
 use crate::callable::rank_in_path;
-use crate::context::Context;
+use crate::catalog::absent_types::absent_type;
+use crate::catalog::{NAMESPACES, TABLES, table};
+use crate::context::{Context, ObjectNames};
 use crate::schema::{Object, Oid, Relation, SYSTEM_OWNER, Schema};
 
 /// The oid, name and owner of each namespace.
@@ -79,7 +81,7 @@ pub(super) fn is_visible(cx: &Context, relation: Relation) -> bool {
 
 pub(super) fn is_type_visible(cx: &Context, ty: Type) -> bool {
     let Some((namespace, name)) = cx.schema.name_of_type(ty) else { return true };
-    namespace == super::PG_CATALOG
+    namespace == crate::schema::PG_CATALOG
         || Type::from_name(name).is_none_or(|it| it.extension().is_some())
             && cx.schema.find_type(cx.session.search_path(), None, name) == Some(ty.base())
 }
@@ -159,7 +161,7 @@ pub(crate) fn reg_input(cx: &Context, ty: Type, text: &str) -> Result<Oid> {
     match ty {
         Type::REGCLASS => relation_named(cx, &parse_name(text)?).map(Relation::oid),
         Type::REGTYPE => type_named(cx, text).map(Type::oid).or_else(|error| {
-            let absent = parse_type(text).ok().filter(|it| !it.array).and_then(|it| super::absent_type(&it.name.name));
+            let absent = parse_type(text).ok().filter(|it| !it.array).and_then(|it| absent_type(&it.name.name));
             absent.filter(|it| it.domain_base().is_none()).map(|it| it.oid).ok_or(error)
         }),
         Type::REGNAMESPACE => namespace_oid(&cx.schema, &unqualified()?),
@@ -207,9 +209,11 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
     let quoted = |name: &str| quote_ident(name).into_owned();
     Ok(match ty {
         Type::REGCLASS => relation(&cx.schema, oid).map(|relation| relation_name(cx, relation)),
-        Type::REGTYPE => {
-            cx.schema.type_with_oid(oid).map(|ty| type_name(cx, ty, None)).or_else(|| super::absent_types::name_of(oid))
-        }
+        Type::REGTYPE => cx
+            .schema
+            .type_with_oid(oid)
+            .map(|ty| type_name(cx, ty, None))
+            .or_else(|| crate::catalog::absent_types::name_of(oid)),
         Type::REGNAMESPACE => namespace_name(&cx.schema, oid).map(quoted),
         Type::REGROLE => cluster::role_name(cx, oid).as_deref().map(quoted),
         Type::REGCOLLATION => collation_with_oid(&cx.schema, oid).map(|collation| collation_name(cx, collation)),
@@ -217,4 +221,14 @@ pub(crate) fn reg_output(cx: &Context, ty: Type, oid: Oid) -> Result<Option<Stri
         Type::REGPROCEDURE => function_signature(cx, oid),
         _ => None,
     })
+}
+
+impl ObjectNames for Context<'_> {
+    fn reg_input(&self, ty: Type, name: &str) -> Result<Oid> {
+        reg_input(self, ty, name)
+    }
+
+    fn reg_output(&self, ty: Type, oid: Oid) -> Result<Option<String>> {
+        reg_output(self, ty, oid)
+    }
 }

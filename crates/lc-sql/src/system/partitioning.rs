@@ -7,8 +7,7 @@ use super::deparse::when;
 use super::scan::{Rows, vector};
 use super::{built_in, definition, names, types};
 use crate::context::Context;
-use crate::schema::{Bound, Edge, IndexKey, Method, Oid, Partitioning, Relation, Schema, Table};
-use crate::table::Bounds;
+use crate::schema::{Bound, Bounds, Edge, IndexKey, Method, Oid, Partitioning, Relation, Schema, Table};
 
 /// Begins the `pg_node_tree` of a bound. The partition's oid follows.
 const BOUND_TREE: &str = "bound ";

@@ -6,9 +6,10 @@ use lc_sql_types::{Result, Value, bail};
 use super::acl::{defaults, item};
 use super::scan::{Rows, array};
 use super::{cluster, functions, names};
-use crate::access::{self, OWNER_ROLE, held_by};
+use crate::access::{self, held_by};
 use crate::context::Context;
 use crate::schema::{Header, Object, Oid, SYSTEM_OWNER, find_column};
+use crate::state::OWNER_ROLE;
 
 type Names = [(&'static str, Privileges)];
 
@@ -260,7 +261,7 @@ pub(super) fn table_privileges(rows: &mut Rows) -> Result<()> {
 }
 
 pub(super) fn default_privileges(rows: &mut Rows) -> Result<()> {
-    for (((owner, namespace, kind), grants), oid) in crate::session::default_lists(rows.cx).into_iter().zip(10_000u32..)
+    for (((owner, namespace, kind), grants), oid) in crate::grants::default_lists(rows.cx).into_iter().zip(10_000u32..)
     {
         // The list for all schemas replaces PostgreSQL's defaults, and that for one schema adds to them.
         let built_in = if namespace == 0 { defaults(&kind.to_lowercase().to_string(), &owner)? } else { Vec::new() };

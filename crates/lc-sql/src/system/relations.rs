@@ -7,8 +7,9 @@ use lc_sql_txn::StorageId;
 use lc_sql_types::{FIRST_USER_OID, Result, Type, Value};
 
 use super::scan::{Rows, array, vector};
-use super::{built_in, definition, deparse, names, partitioning, privileges, sizes, table_named, types};
+use super::{built_in, definition, deparse, names, partitioning, privileges, sizes, types};
 use crate::access::{self, Privileges};
+use crate::catalog::table_named;
 use crate::context::Context;
 use crate::schema::{
     Column, ColumnDefault, ColumnId, Constraint, ConstraintKind, Index, IndexKey, KeySource, Object, Oid, Relation,

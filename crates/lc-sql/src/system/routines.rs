@@ -176,7 +176,7 @@ pub(super) fn definition(cx: &Context, function: &Function) -> Result<String> {
     .concat();
     text += when(!options.is_empty(), &format!("{options}\n"));
     for (name, value) in &function.settings {
-        let values = if name == "search_path" { crate::session::names_in(value) } else { vec![value.clone()] };
+        let values = if name == "search_path" { crate::state::settings::names_in(value) } else { vec![value.clone()] };
         let values = Vec::from_iter(values.into_iter().map(|it| Literal::String(it).to_string())).join(", ");
         let name = Vec::from_iter(name.split('.').map(quote_ident)).join(".");
         text += &format!(" SET {name} TO {}\n", if values.is_empty() { "''" } else { &values });

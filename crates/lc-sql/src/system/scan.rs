@@ -6,12 +6,13 @@ use std::mem;
 
 use lc_sql_types::{Error, Result, Type, Value};
 
-use super::{SystemTable, TABLES, cluster, names, relations, table_named, types};
-use crate::access::{OWNER_ROLE, is_visible};
+use super::{cluster, names, relations, source, types};
+use crate::access::is_visible;
+use crate::catalog::{RowSource, SystemTable, TABLES, table_named};
 use crate::context::Context;
 use crate::memory::Reservation;
 use crate::schema::{Object, Oid, Relation, Schema, Table};
-use crate::session::UserInfo;
+use crate::state::{OWNER_ROLE, UserInfo};
 
 /// The function that makes a table's rows, and the things that it is called for.
 #[derive(Clone, Copy, Debug)]
@@ -101,10 +102,14 @@ impl<'a> Rows<'a> {
     }
 }
 
-impl SystemTable {
-    pub fn estimated_rows(&self, schema: &Schema) -> usize {
+impl RowSource for SystemTable {
+    fn keys_of(table: &str) -> impl Iterator<Item = &'static str> {
+        source(table).keys().iter().map(|(column, _)| *column)
+    }
+
+    fn estimated_rows(&self, schema: &Schema) -> usize {
         let objects = schema.objects().size_hint().0 + TABLES.len();
-        match self.source {
+        match source(self.name) {
             Source::Relations(..) if matches!(self.name, "pg_attribute" | "columns") => 10 * objects,
             Source::Relations(..) | Source::Tables(..) | Source::Objects(..) => 2 * objects,
             Source::Types(..) => 2 * Type::BUILT_IN.len(),
@@ -112,17 +117,19 @@ impl SystemTable {
             Source::Empty => 0,
         }
     }
+}
 
+impl SystemTable {
     /// All rows, or those with a value in a column.
     pub fn rows(&self, cx: &Context, key: Option<(usize, &Value)>) -> Result<Vec<Vec<Value>>> {
-        let schema = &*cx.schema;
+        let (schema, source) = (&*cx.schema, source(self.name));
         let mut rows = Rows { cx, table: self, key, list: Vec::new(), memory: cx.reserve(), roles: OnceCell::new() };
         let oids = key.and_then(|(column, value)| {
-            candidates(schema, self.source.keys()[self.keys.iter().position(|&key| key == column)?].1, value)
+            candidates(schema, source.keys()[self.keys.iter().position(|&key| key == column)?].1, value)
         });
         let objects = || select(&oids, |oid| schema.object(oid), schema.objects());
         let is_shown = |oid| self.namespace != "information_schema" || is_visible(cx, oid, None);
-        match self.source {
+        match source {
             Source::Relations(make, _) => select(&oids, |oid| names::relation(schema, oid), all_relations(schema))
                 .filter(|relation| is_shown(relation.oid()))
                 .try_for_each(|relation| make(&mut rows, relation)),

@@ -4,6 +4,7 @@ use lc_sql_types::{Cast, Coercion, Collation, EnumLabel, Result, Type, TypeKind}
 
 use super::scan::Rows;
 use super::{built_in, definition};
+use crate::catalog::absent_types::absent_type;
 use crate::schema::{ConstraintKind, Domain, Object, Oid, PG_CATALOG, SYSTEM_OWNER, Schema};
 
 pub(super) fn all(schema: &Schema) -> impl Iterator<Item = Type> {
@@ -152,7 +153,7 @@ pub(super) fn collations(rows: &mut Rows) -> Result<()> {
 
 pub(super) fn ranges(rows: &mut Rows) -> Result<()> {
     for (range, subtype) in Type::BUILT_IN.iter().filter_map(|ty| Some((ty, ty.subtype()?))) {
-        let multirange = super::absent_type(&range.name().replace("range", "multirange")).map_or(0, |it| it.oid);
+        let multirange = absent_type(&range.name().replace("range", "multirange")).map_or(0, |it| it.oid);
         row! { rows; rngtypid: range.oid(), rngsubtype: subtype.oid(), rngmultitypid: multirange }
     }
     Ok(())

@@ -1,31 +1,14 @@
 //! One run of a statement: its batches of requests to other primaries, and its reasons to run again.
 
-use std::collections::BTreeMap;
 use std::mem;
 
-use lc_sql_txn::{Partition, Partitions, Place};
+use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, error};
 
 use super::partitions::is_within;
 use crate::context::Context;
 use crate::schema::Schema;
-
-/// Reset when a statement starts, and when it runs again.
-#[derive(Default)]
-pub(crate) struct Attempt {
-    /// The partitions that the next snapshot needs in addition.
-    pub missing: Partitions,
-    /// The changes of tables with triggers, in the order in which they began.
-    pub(super) events: Vec<std::rc::Rc<super::StatementEvent>>,
-    must_rerun: bool,
-    is_batching: bool,
-    caught_up: Partitions,
-    /// The partitions that the following fields cover.
-    located: Partitions,
-    local: Partitions,
-    readable: Partitions,
-    places: BTreeMap<Partition, Place>,
-}
+use crate::state::Attempt;
 
 impl Attempt {
     /// Makes way for a statement of stored code, which has attempts of its own. The locks that the calling statement

@@ -81,7 +81,7 @@ impl Backfill {
         } else if !rules(cx, &table)?.indexes[at].is_usable {
             return Err(error!(FEATURE_NOT_SUPPORTED, "index \"{}\" was begun by another release", index.name));
         }
-        crate::code::as_owner(cx, &table, |cx| self.step(cx, &table, at))
+        crate::stored::as_owner(cx, &table, |cx| self.step(cx, &table, at))
     }
 
     pub fn is_complete(&self) -> bool {

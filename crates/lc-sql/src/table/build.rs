@@ -14,10 +14,10 @@ use super::rules::{IndexRules, bind};
 use super::task::{Work, in_partitions};
 use super::writer::{encode, has_more_than};
 use super::{Reader, RowId, check_interrupts_at, fetch, readable, router, stale, violation};
-use crate::bind::Clause;
 use crate::context::Context;
+use crate::expr::Clause;
 use crate::schema::{Column, ColumnId, Constraint, ConstraintKind, Index, Table};
-use crate::session::IndexProgress;
+use crate::state::IndexProgress;
 
 /// The entries of a new index are sorted in batches of up to this size. Storage takes sorted keys faster, and only
 /// the unique keys of later batches must be looked up.
@@ -41,7 +41,7 @@ pub(super) fn perform(
 ) -> Result<bool> {
     // Tasks and repairs run in sessions that have all rights. A client's own `ALTER TABLE` keeps the client's.
     match cx.session.is_internal() || matches!(work, Work::BuildIndex(_) | Work::CompareKeys(_) | Work::FindMisplaced) {
-        true => crate::code::as_owner(cx, table, |cx| dispatch(cx, table, partition, work, is_task)),
+        true => crate::stored::as_owner(cx, table, |cx| dispatch(cx, table, partition, work, is_task)),
         false => dispatch(cx, table, partition, work, is_task),
     }
 }

@@ -7,95 +7,27 @@ use lc_sql_syntax::ast::{Deferral, Name};
 use lc_sql_txn::{Partition, Snapshot};
 use lc_sql_types::{Result, bail};
 
-use super::check_queue::{Check, CheckKind, Queue};
 use super::children::Unseen;
 use super::exclusion::Exclusion;
 use super::foreign_key::Links;
 use super::key::EntryKey;
 use super::scanned_keys::NewKeys;
 use super::unique::UniqueKey;
-use super::{Attempt, RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, triggers, violation};
+use super::{RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, triggers, violation};
 use crate::context::Context;
 use crate::schema::{Action, ConstraintKind, Oid, Schema};
-
-/// The checks that a transaction has put off, and the effect of its `SET CONSTRAINTS`.
-#[derive(Default)]
-pub(crate) struct Deferred {
-    /// Keeps passed checks, because a rollback to a savepoint can undo the change that made them pass.
-    queue: Queue,
-    /// The positions in `queue` of the passed checks, in the order in which they passed.
-    passed: Vec<Range<usize>>,
-    modes: Modes,
-}
-
-#[derive(Clone, Default)]
-struct Modes {
-    all_deferred: Option<bool>,
-    deferred: BTreeMap<Oid, bool>,
-}
-
-/// The state of [`Deferred`] at a savepoint.
-#[derive(Clone)]
-pub(crate) struct DeferredMark {
-    queued: usize,
-    passed: usize,
-    modes: Modes,
-}
+use crate::state::{Attempt, Check, CheckKind, Modes, Queue};
 
 /// Returns the checks that are due now. The others wait for the end of the transaction.
 fn take_due(cx: &mut Context, queue: Queue) -> Result<Queue> {
     let (mut due, mut deferred) = (Queue::default(), std::mem::take(&mut cx.session.deferred.queue));
     let outcome = queue.for_each(|_, check| {
         let schema = locked_schema(cx)?;
-        if cx.session.deferred.modes.defers(&schema, check) { &mut deferred } else { &mut due }.push(cx, check.clone())
+        if cx.session.deferred.modes.defers(&schema, check) { &mut deferred } else { &mut due }
+            .push(&cx.session.engine, check.clone())
     });
     cx.session.deferred.queue = deferred;
     outcome.map(|()| due)
-}
-
-impl Deferred {
-    pub fn is_empty(&self) -> bool {
-        self.queue.len() == self.passed.iter().map(Range::len).sum::<usize>()
-    }
-
-    pub fn mark(&self) -> DeferredMark {
-        DeferredMark { queued: self.queue.len(), passed: self.passed.len(), modes: self.modes.clone() }
-    }
-
-    pub fn has_grown_since(&self, mark: &DeferredMark) -> bool {
-        self.queue.len() > mark.queued
-    }
-
-    pub fn rollback_to(&mut self, mark: &DeferredMark) {
-        self.queue.truncate(mark.queued);
-        self.passed.truncate(mark.passed);
-        self.modes = mark.modes.clone();
-    }
-
-    /// True if a change of this table is still unchecked.
-    pub fn concerns(&self, schema: &Schema, table: Oid) -> Result<bool> {
-        let mut is_found = false;
-        self.for_each_pending(|_, check| {
-            is_found |= schema.trigger(check.constraint).is_some_and(|(owner, _)| owner.header().oid == table);
-            is_found |= schema.constraint(check.constraint).is_some_and(|(owner, constraint)| {
-                match (&check.kind, &constraint.kind) {
-                    (CheckKind::Parent(_), ConstraintKind::ForeignKey(key)) => key.parent == table,
-                    _ => owner.oid == table,
-                }
-            });
-            Ok(())
-        })?;
-        Ok(is_found)
-    }
-
-    fn for_each_pending(&self, mut visit: impl FnMut(usize, &Check) -> Result<()>) -> Result<()> {
-        let mut passed = self.passed.clone();
-        passed.sort_unstable_by_key(|positions| std::cmp::Reverse(positions.start));
-        self.queue.for_each(|at, check| {
-            passed.pop_if(|positions| positions.end <= at);
-            if passed.last().is_some_and(|positions| positions.contains(&at)) { Ok(()) } else { visit(at, check) }
-        })
-    }
 }
 
 impl Modes {
@@ -182,7 +114,7 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
         }
         let first = positions.pop_if(|earlier| earlier.end == at).map_or(at, |earlier| earlier.start);
         positions.push(first..at + 1);
-        due.push(cx, check.clone())
+        due.push(&cx.session.engine, check.clone())
     });
     cx.session.deferred = deferred;
     outcome?;

@@ -6,29 +6,17 @@ use lc_sql_syntax::ast::Event;
 use lc_sql_txn::{Isolation, LockMode, LockName, LockWait, Partition, Partitions, Snapshot, StorageId};
 use lc_sql_types::{Error, Result, Value, error};
 
-use super::check_queue::Queue;
 use super::foreign_key::{Link, Links, leading_keys};
 use super::partitions::{restriction, within};
 use super::routed::ColumnOrder;
 use super::{Reader, RowId, Writer, fetch, readable, row_lock, row_storage, rules, task, violation};
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
 use crate::schema::{Action, ForeignKey, IndexKey, Oid, Schema, Table};
+use crate::state::{Queue, Removal, Use};
 
 /// Limits the size of a task.
 const TASK_KEYS_MAX: usize = 1000;
-
-/// A referenced key that was deleted, changed to `new`, or moved to a narrower placement.
-#[derive(Clone)]
-pub(super) struct Removal {
-    pub old: Vec<Value>,
-    pub new: Option<Vec<Value>>,
-    pub from: Partition,
-    /// The row's new partition, if it has kept the key.
-    pub kept_in: Option<Partition>,
-    /// Whether the children that it deletes are erased.
-    pub erases: bool,
-}
 
 /// Why a key must have no children.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

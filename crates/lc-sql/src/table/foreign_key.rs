@@ -17,10 +17,11 @@ use super::key::encode_prefix;
 use super::partitions::restriction;
 use super::row_lock::key_share_partition;
 use super::unique::{find_entry, find_latest};
-use super::{Attempt, RowId, is_local, locked_schema, readable, router, row_count, violation};
-use crate::access::{self, Use};
+use super::{RowId, is_local, locked_schema, readable, router, row_count, violation};
+use crate::access;
 use crate::context::Context;
 use crate::schema::{ColumnId, Constraint, ConstraintKind, ForeignKey, Index, Oid, Schema, Table};
+use crate::state::{Attempt, Use};
 
 /// After this many locks on keys, a statement whose locks cannot spill tries to lock the parent table instead.
 const KEY_LOCKS_MAX: usize = 50_000;

@@ -4,9 +4,10 @@ use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Error, Result, Value, error};
 
 use super::{is_local, readable};
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
 use crate::schema::{Schema, Table};
+use crate::state::{COPY_RESTRICTED, Use};
 
 impl Table {
     /// The rank of a region's label is the number of its partition.
@@ -97,4 +98,19 @@ pub(super) fn immovable(schema: &Schema, table: &Table, partition: Partition) ->
     let rule = format!("restricted rows can be moved only from within their placement, and {who} is outside it");
     error!(INSUFFICIENT_PRIVILEGE, "cannot change the locality of table \"{}\": {rule}", table.name)
         .with_hint("Connect to a region of the placement, and choose one with ALTER DATABASE ... SET PRIMARY REGION.")
+}
+
+/// Stored code may not put a row where the restricted rows that it has seen may not be.
+pub(crate) fn require_placement(cx: &Context, table: &Table, partition: Partition) -> Result<()> {
+    let code = &cx.session.code;
+    let Some(regions) = cx.schema.regions().filter(|_| !code.may_copy_restricted) else { return Ok(()) };
+    let Some(source) = code.read.iter().find(|it| *it != partition && !regions.is_within(partition, *it)) else {
+        return Ok(());
+    };
+    let (name, rule) = (&table.name, restriction(&cx.schema, source));
+    Err(error!(
+        INSUFFICIENT_PRIVILEGE,
+        "stored code that has seen restricted rows cannot write table \"{name}\": {rule}"
+    )
+    .with_hint(format!("Restrict that table too, or have an admin run ALTER FUNCTION ... SET {COPY_RESTRICTED} = on.")))
 }

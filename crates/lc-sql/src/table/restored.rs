@@ -11,7 +11,7 @@ use super::writer::encode;
 use super::{check_interrupts_at, readable};
 use crate::context::Context;
 use crate::schema::{ColumnId, Table};
-use crate::session::Past;
+use crate::state::Past;
 
 /// One partition of one table.
 pub(crate) struct RowCopy {

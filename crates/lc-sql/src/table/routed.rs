@@ -7,9 +7,9 @@ use std::sync::Arc;
 use lc_sql_txn::{LockMode, Partition, Snapshot};
 use lc_sql_types::{Error, Result, Value, error};
 
-use super::router::Router;
 use super::{Arbiters, Random, RowId, Writer, enter};
 use crate::context::Context;
+use crate::expr::Router;
 use crate::schema::{ColumnId, Oid, Table};
 
 pub(super) struct Leaf {

@@ -1,53 +1,20 @@
 //! Finds the partition of a row, and checks that a row belongs to the partition that a statement names.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Error, Result, Type, Value, error};
 
-use super::bounds::Bounds;
 use super::{rules, violation};
-use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
-use crate::plan::{Expr, Op};
-use crate::schema::{KeySource, Oid, Schema, Table};
-
-/// The keys and bounds above and below one table. All keys read rows in the order of that table's columns.
-pub(crate) struct Router {
-    pub table: Arc<Table>,
-    /// Each ancestor, with its partition that contains the table.
-    above: Vec<(Level, Oid)>,
-    pub levels: BTreeMap<Oid, Level>,
-    pub leaves: BTreeMap<Oid, Arc<Table>>,
-    /// The positions of the columns that choose the leaf.
-    columns: BTreeSet<usize>,
-}
-
-/// One partitioned table.
-pub(crate) struct Level {
-    pub table: Arc<Table>,
-    pub keys: Vec<RowExpr>,
-    pub bounds: Arc<Bounds>,
-}
-
-impl std::fmt::Debug for Router {
-    fn fmt(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
-        f.write_str(&self.table.name)
-    }
-}
-
-impl PartialEq for Router {
-    fn eq(&self, other: &Router) -> bool {
-        self.table.oid == other.table.oid
-    }
-}
+use crate::expr::{Clause, Expr, Level, Op, Router, RowExpr};
+use crate::schema::{Bounds, KeySource, Schema, Table};
 
 /// `None` for a table that neither has nor is a partition.
 pub(crate) fn router(cx: &mut Context, schema: &Schema, table: &Table) -> Result<Option<Arc<Router>>> {
     if !table.is_partitioned() && table.partition_of.is_none() {
         return Ok(None);
-    } else if let Some(router) = schema.rules.routers.read().get(&table.oid) {
+    } else if let Some(router) = rules::cache(schema).routers.read().get(&table.oid) {
         return Ok(Some(router.clone()));
     }
     let table = schema.table(table.oid).ok_or_else(|| Error::internal("a partitioned table is missing"))?;
@@ -64,7 +31,7 @@ pub(crate) fn router(cx: &mut Context, schema: &Schema, table: &Table) -> Result
             None => _ = router.leaves.insert(member.oid, member.clone()),
         }
     }
-    Ok(Some(schema.rules.routers.write().entry(table.oid).or_insert(router.into()).clone()))
+    Ok(Some(rules::cache(schema).routers.write().entry(table.oid).or_insert(router.into()).clone()))
 }
 
 impl Level {

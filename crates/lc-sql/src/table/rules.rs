@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::Format;
-use lc_sql_types::{Fields, Result, RuleSet, Type, Value};
+use lc_sql_types::{Result, RuleSet, Type, Value};
 use parking_lot::RwLock;
 
-use super::{Bounds, Router, stale, violation};
-use crate::bind::{Clause, RowExpr};
+use super::domain::{DomainChecks, conform};
+use super::{stale, violation};
 use crate::context::Context;
-use crate::domain::{DomainChecks, conform};
-use crate::schema::{Column, ColumnDefault, ConstraintKind, Index, KeySource, Oid, Table};
+use crate::expr::{Clause, Router, RowExpr, StoredBinder};
+use crate::schema::{Column, ColumnDefault, ConstraintKind, Index, KeySource, Oid, Schema, Table};
 
 #[derive(Default)]
 pub(crate) struct Rules {
@@ -46,29 +46,24 @@ pub(crate) struct IndexRules {
 
 /// The rules of the tables and types that were used so far.
 #[derive(Default)]
-pub(crate) struct RulesCache {
+pub(super) struct RulesCache {
     tables: RwLock<BTreeMap<Oid, Arc<Rules>>>,
     pub domains: RwLock<BTreeMap<Oid, DomainChecks>>,
-    pub fields: RwLock<BTreeMap<Oid, Fields>>,
-    pub(super) bounds: RwLock<BTreeMap<Oid, Arc<Bounds>>>,
-    pub(super) routers: RwLock<BTreeMap<Oid, Arc<Router>>>,
+    pub routers: RwLock<BTreeMap<Oid, Arc<Router>>>,
 }
 
-impl Clone for RulesCache {
-    /// A schema is cloned in order to be changed, so the clone starts empty.
-    fn clone(&self) -> Self {
-        Self::default()
-    }
+pub(super) fn cache(schema: &Schema) -> &RulesCache {
+    schema.derived.rules.get()
 }
 
 pub(crate) fn rules(cx: &mut Context, table: &Arc<Table>) -> Result<Arc<Rules>> {
     let is_current = cx.schema.table(table.oid).is_some_and(|current| Arc::ptr_eq(current, table));
-    if is_current && let Some(rules) = cx.schema.rules.tables.read().get(&table.oid) {
+    if is_current && let Some(rules) = cache(&cx.schema).tables.read().get(&table.oid) {
         return Ok(rules.clone());
     }
     let rules = Arc::new(Rules::bind(cx, table)?);
     if is_current {
-        cx.schema.rules.tables.write().insert(table.oid, rules.clone());
+        cache(&cx.schema).tables.write().insert(table.oid, rules.clone());
     }
     Ok(rules)
 }
@@ -190,7 +185,7 @@ pub(crate) fn bind(
     clause: Clause,
     target: Option<(Type, i32)>,
 ) -> Result<RowExpr> {
-    parse_expr(sql).and_then(|expr| RowExpr::bind_stored(cx, &expr, table, clause, target)).map_err(|mut error| {
+    parse_expr(sql).and_then(|expr| cx.bind_stored(&expr, table, clause, target)).map_err(|mut error| {
         error.position = None;
         error
     })

@@ -15,9 +15,10 @@ use super::rules::IndexRules;
 use super::{
     Reader, RowId, check_interrupts_at, fetch, is_wide, locked_schema, require_readable, row_storage, rules, violation,
 };
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
 use crate::schema::{Index, Oid, Relation, Table};
+use crate::state::Use;
 
 /// An invalid unique index.
 pub(super) struct ScannedIndex<'a> {

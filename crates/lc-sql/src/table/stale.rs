@@ -11,9 +11,8 @@ use lc_sql_types::{Collation, Error, Result, RuleSet, Value, error};
 
 use super::attempt::unbatched;
 use super::{Rules, is_local, is_unchanged, locked_schema, request_rerun};
-use crate::bind::RowExpr;
 use crate::context::Context;
-use crate::plan::{Callee, Expr, Op};
+use crate::expr::{Callee, Expr, Op, RowExpr};
 use crate::schema::{Index, Schema, Table};
 
 /// The rules on which the values of some expressions depend, also in the parts that are constant.

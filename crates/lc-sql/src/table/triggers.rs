@@ -1,38 +1,17 @@
 //! When triggers fire. A writer fires those before a change at once, and queues those after it with its checks.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{Event, Timing, TriggerMode};
-use lc_sql_txn::{Partition, Partitions};
+use lc_sql_txn::Partition;
 use lc_sql_types::{Result, Value, identical};
 
-use super::check_queue::{Check, CheckKind};
 use super::{Writer, locked_schema, rules};
-use crate::code::{self, Firing};
 use crate::context::Context;
-use crate::exec::StoredRows;
 use crate::schema::{ColumnId, Object, Oid, SUPPRESS_REDUNDANT_UPDATES, Table, Trigger};
-
-/// One kind of change that a statement makes to a table with triggers, itself or through cascades.
-pub(crate) struct StatementEvent {
-    table: Arc<Table>,
-    event: Event,
-    assigned: RefCell<Vec<ColumnId>>,
-    /// The old and the new rows, if a trigger has that transition table.
-    pub rows: [RefCell<StoredRows>; 2],
-    /// Where these rows are stored.
-    partitions: RefCell<Partitions>,
-}
-
-/// A change for which a trigger is still to fire.
-#[derive(Clone)]
-pub(super) struct RowEvent {
-    pub old: Option<Vec<Value>>,
-    pub new: Option<Vec<Value>>,
-    pub partition: Partition,
-}
+use crate::state::{Check, CheckKind, RowEvent, StatementEvent};
+use crate::stored::{Firing, Interpreter};
 
 fn event_of<T, U>(old: &Option<T>, new: &Option<U>) -> Event {
     match (old, new) {
@@ -117,7 +96,7 @@ impl Writer {
             let stored = old.into_iter().chain(new.as_deref()).filter(|_| timing == Timing::Before);
             let partitions = stored.filter_map(|row| table.partition_of_row(row).ok()).collect();
             let firing = Firing { table, trigger, event, old, new: new.as_deref(), partitions, statement: None };
-            let Value::Record(returned) = code::fire(cx, &firing)? else { return Ok(false) };
+            let Value::Record(returned) = cx.fire(&firing)? else { return Ok(false) };
             let places = new.iter_mut().flat_map(|row| row.iter_mut().zip(&table.columns)).filter(|it| !it.1.hidden);
             places.zip(&returned.values).for_each(|((place, _), value)| place.clone_from(value));
         }
@@ -156,13 +135,14 @@ impl Writer {
                 && self.meets_condition(cx, at, old, new)?
             {
                 let row = RowEvent { old: old.map(<[_]>::to_vec), new: new.map(<[_]>::to_vec), partition };
-                self.queue.push(cx, Check { constraint: trigger.oid, kind: CheckKind::Trigger(row) })?;
+                self.queue
+                    .push(&cx.session.engine, Check { constraint: trigger.oid, kind: CheckKind::Trigger(row) })?;
             }
         }
         for (side, row) in [old, new].into_iter().enumerate().filter(|(side, _)| is_kept[*side]) {
             if let Some((statement, row)) = statement_event(cx, self.table.oid, event).zip(row) {
                 *statement.partitions.borrow_mut() |= partition;
-                statement.rows[side].borrow_mut().push(cx, row)?;
+                statement.rows[side].borrow_mut().push(&cx.session.engine, row)?;
             }
         }
         Ok(())
@@ -181,7 +161,7 @@ impl StatementEvent {
                 && condition.as_ref().map_or(Ok(Value::Bool(true)), |it| it.eval(cx, &[]))? == Value::Bool(true)
             {
                 let (partitions, statement) = (*self.partitions.borrow(), Some(self.clone()));
-                code::fire(cx, &Firing { table, trigger, event, old: None, new: None, partitions, statement })?;
+                cx.fire(&Firing { table, trigger, event, old: None, new: None, partitions, statement })?;
             }
         }
         Ok(())
@@ -202,7 +182,7 @@ pub(super) fn fire_after_row(
         .map(|it| *it.partitions.borrow())
         .filter(|_| trigger.old_table.is_some() || trigger.new_table.is_some());
     let (old, new, partitions) = (old.as_deref(), new.as_deref(), partitions.unwrap_or_default() | *partition);
-    code::fire(cx, &Firing { table, trigger, event, old, new, partitions, statement }).map(drop)
+    cx.fire(&Firing { table, trigger, event, old, new, partitions, statement }).map(drop)
 }
 
 /// Ends a statement, after the checks and cascades of all its writers.

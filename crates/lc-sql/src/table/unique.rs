@@ -9,9 +9,10 @@ use super::attempt::catch_up;
 use super::key::row_id;
 use super::partitions::{is_within, restriction};
 use super::{RowId, is_local, readable, row_storage};
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
 use crate::schema::{ColumnId, Index, Schema, Table};
+use crate::state::Use;
 
 /// A key that a row in `partition` is to have.
 pub(super) struct UniqueKey<'a> {

@@ -10,9 +10,6 @@ use lc_sql_txn::{
 use lc_sql_types::{Result, Value, bail, encode_row, error, identical};
 
 use super::bulk::Bulk;
-use super::check_queue::{Check, CheckKind, Queue};
-use super::checks;
-use super::children::Removal;
 use super::exclusion::{self, Exclusion};
 use super::foreign_key::Links;
 use super::key::EntryKey;
@@ -21,13 +18,14 @@ use super::routed::Leaf;
 use super::scanned_keys::ScannedIndex;
 use super::unique::UniqueKey;
 use super::{
-    Attempt, Router, RowId, Rules, batched, enter, erasure, fetch, is_wide, locked_schema, request_rerun,
-    require_readable, require_same_table, rerunnable, router, row_lock, row_storage, rules, stale, update_mode,
-    violation,
+    RowId, Rules, batched, checks, enter, erasure, fetch, is_wide, locked_schema, request_rerun, require_readable,
+    require_same_table, rerunnable, router, row_lock, row_storage, rules, stale, update_mode, violation,
 };
-use crate::access::{self, Use};
+use crate::access;
 use crate::context::Context;
+use crate::expr::Router;
 use crate::schema::{ColumnId, Index, IndexPhase, Oid, Schema, Table};
+use crate::state::{Attempt, Check, CheckKind, Queue, Removal, Use};
 
 /// The columns that a statement sets to a new result of `gen_random_uuid()` in every row.
 #[derive(Clone, Default)]
@@ -268,7 +266,7 @@ impl Writer {
         self.router.iter().try_for_each(|router| router.check(cx, row))?;
         let partition = self.table.partition_of_row(row)?;
         if cx.session.code.is_running() {
-            crate::code::require_placement(cx, &self.table, partition)?;
+            super::require_placement(cx, &self.table, partition)?;
         }
         self.enter(cx, partition).map(|()| partition)
     }
@@ -354,16 +352,16 @@ impl Writer {
         if index.phase == IndexPhase::DeleteOnly {
             return Ok(());
         } else if index.is_invalid && self.key.unique().is_some() {
-            return self.queue.push(cx, Check { constraint: index.oid, kind: CheckKind::NewKey(id) });
+            return self.queue.push(&cx.session.engine, Check { constraint: index.oid, kind: CheckKind::NewKey(id) });
         } else if index.is_invalid {
             return if self.key.excluding().is_some() { Err(exclusion::unchecked(index)) } else { Ok(()) };
         } else if self.key.excluding().is_some() {
             exclusion::lock(cx.txn, index, partition, &self.key)?;
             // Until a deferred check, rows may overlap, and hide a conflict from the search.
             match table.constraint_of(index.oid).filter(|_| index.deferrable) {
-                Some(constraint) => {
-                    self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Unique(id) })?
-                }
+                Some(constraint) => self
+                    .queue
+                    .push(&cx.session.engine, Check { constraint: constraint.oid, kind: CheckKind::Unique(id) })?,
                 None => Exclusion { table, index, rules: &self.rules.indexes[at] }.check(cx, &self.key, (id, row))?,
             }
         }
@@ -377,7 +375,8 @@ impl Writer {
                 if unique.has_duplicate(cx, id)?
                     && let Some(constraint) = table.constraint_of(index.oid)
                 {
-                    self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Unique(id) })?;
+                    self.queue
+                        .push(&cx.session.engine, Check { constraint: constraint.oid, kind: CheckKind::Unique(id) })?;
                 }
             }
             (Some(unique), _) => {
@@ -403,7 +402,8 @@ impl Writer {
             if let Some(link) = self.links.open_child(cx, constraint.oid, partition)?
                 && !link.has_parent(cx, partition, new, LockWait::NoWait)?
             {
-                self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Child(id) })?;
+                self.queue
+                    .push(&cx.session.engine, Check { constraint: constraint.oid, kind: CheckKind::Child(id) })?;
             }
         }
         Ok(())
@@ -437,7 +437,8 @@ impl Writer {
                 // The locks join this batch, so that a check that finds no children needs no other one.
                 self.links.open_removal(cx, constraint.oid, &removal)?;
             }
-            self.queue.push(cx, Check { constraint: constraint.oid, kind: CheckKind::Parent(removal) })?;
+            self.queue
+                .push(&cx.session.engine, Check { constraint: constraint.oid, kind: CheckKind::Parent(removal) })?;
         }
         Ok(())
     }

@@ -3,10 +3,9 @@
 use lc_sql_syntax::ast::{BoundValues, Expr, ExprKind, PartitionBound, Strategy};
 use lc_sql_types::{Result, Value, bail, error};
 
-use crate::bind::{Clause, RowExpr};
 use crate::context::Context;
-use crate::schema::{Bound, Edge, IndexKey, Partitioning, Table};
-use crate::table::Bounds;
+use crate::expr::{Clause, RowExpr};
+use crate::schema::{Bound, Bounds, Edge, IndexKey, Partitioning, Table};
 
 pub(super) fn resolve(
     cx: &mut Context,

@@ -8,9 +8,9 @@ use lc_sql_txn::LockMode;
 use lc_sql_types::{Result, bail};
 
 use super::lock_tree;
-use crate::bind::Clause;
 use crate::context::Context;
 use crate::ddl::{column, constraint, create_table, index, lookup, member, names, rights, save};
+use crate::expr::Clause;
 use crate::schema::{
     ColumnDefault, ColumnId, Constraint, ConstraintKind, Expression, ForeignKey, Index, Oid, Table, Trigger,
 };

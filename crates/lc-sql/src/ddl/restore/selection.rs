@@ -14,7 +14,7 @@ use crate::schema::{
     Column, ConstraintKind, Header, Locality, Namespace, Object, Oid, PUBLIC, RegionChange, Relation, Table,
     ZoneConfig, clip, encloses, is_temporary,
 };
-use crate::session::{DatabaseChange, IS_RESTORING, State};
+use crate::state::{DatabaseChange, IS_RESTORING, State};
 
 /// Stands for the namespace of a restored table among the old oids.
 const NEW_NAMESPACE: Oid = Oid::MAX;

@@ -2,10 +2,11 @@
 
 use lc_sql_types::{Result, Value};
 
+use super::by_hash;
 use super::sorter::merge_equals;
-use super::{Run, RunReader, by_hash};
 use crate::exec::Machine;
-use crate::exec::rows::RowSet;
+use crate::exec::row_set::RowSet;
+use crate::rows::{Run, RunReader, Space};
 
 /// A search reads a block of each run, so few runs are merged at a time.
 const MERGED_RUNS: usize = 4;

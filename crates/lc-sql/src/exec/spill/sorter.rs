@@ -5,10 +5,10 @@ use std::mem;
 
 use lc_sql_types::{Result, Value};
 
-use super::{Run, RunReader};
+use crate::exec::Machine;
 use crate::exec::sort::sorted;
-use crate::exec::{Machine, Rows};
-use crate::plan::Slot;
+use crate::expr::Slot;
+use crate::rows::{Rows, Run, RunReader, Space};
 
 /// A merge reads at most this many files.
 const MERGED_RUNS_MAX: usize = 64;

@@ -13,8 +13,9 @@ use crate::context::Context;
 use crate::exec::LockedRows;
 use crate::plan::node::{Node, RowLock, Step};
 use crate::schema::Oid;
+use crate::state::Attempt;
 use crate::statement::Plan;
-use crate::table::{Attempt, batched, rerunnable};
+use crate::table::{batched, rerunnable};
 
 impl Plan {
     /// Whether each row of the result comes straight from the only step that locks rows.

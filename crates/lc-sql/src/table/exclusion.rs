@@ -4,7 +4,7 @@
 //! compares its row with the latest rows that have them.
 
 use lc_sql_txn::{Direction, KeyRange, LockMode, LockName, LockWait, Partition, Scan, Snapshot, Transaction};
-use lc_sql_types::{Call, Collation, Error, Result, Value, error, resolve_operator};
+use lc_sql_types::{Call, Collation, Error, Result, Value, error};
 
 use super::key::{EntryKey, encode};
 use super::rules::IndexRules;
@@ -34,10 +34,9 @@ impl Exclusion<'_> {
         (id, row): (RowId, &[Value]),
     ) -> Result<Option<Vec<Value>>> {
         let Some(prefix) = key.excluding() else { return Ok(None) };
-        let others = Vec::from_iter((0..self.index.keys.len()).filter(|at| self.index.exclusion[*at] != "="));
         let (mut range, mut candidates) = (KeyRange::prefix(prefix), usize::MAX);
         // Ranges that do not overlap end in the order in which they begin, so only the last candidate can reach this one.
-        if let [at] = others[..]
+        if let [(at, _)] = self.rules.operators[..]
             && self.index.exclusion[at] == "&&"
             && self.index.keys[at].ty.subtype().is_some()
         {
@@ -56,7 +55,7 @@ impl Exclusion<'_> {
             let Some(other) = other.map_or(Ok(None), |id| fetch(cx.txn, &Snapshot::latest(), self.table, id))? else {
                 continue;
             };
-            if self.all_hold(cx, &others, [row, &other])? {
+            if self.all_hold(cx, [row, &other])? {
                 return Ok(Some(other));
             }
             candidates -= 1;
@@ -65,10 +64,9 @@ impl Exclusion<'_> {
         Ok(None)
     }
 
-    fn all_hold(&self, cx: &mut Context, keys: &[usize], [a, b]: [&[Value]; 2]) -> Result<bool> {
-        for &at in keys {
-            let operands = [self.rules.value(cx, at, a)?, self.rules.value(cx, at, b)?];
-            let operator = resolve_operator(&self.index.exclusion[at], &[self.index.keys[at].ty; 2], cx)?;
+    fn all_hold(&self, cx: &mut Context, [a, b]: [&[Value]; 2]) -> Result<bool> {
+        for (at, operator) in &self.rules.operators {
+            let operands = [self.rules.value(cx, *at, a)?, self.rules.value(cx, *at, b)?];
             let call = Call { env: cx, types: &operator.args, result: operator.result, collation: Collation::DEFAULT };
             if operator.function.call(&call, &operands)? != Value::Bool(true) {
                 return Ok(false);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::Format;
-use lc_sql_types::{Result, RuleSet, Type, Value};
+use lc_sql_types::{Function, Resolved, Result, RuleSet, Type, Value, resolve_operator};
 use parking_lot::RwLock;
 
 use super::domain::{DomainChecks, conform};
@@ -38,6 +38,8 @@ pub(crate) struct IndexRules {
     /// The position of each key that is a plain column.
     positions: Vec<usize>,
     pub(super) stored_order: Vec<usize>,
+    /// For an exclusion constraint: the keys that are not compared by `=`, each with its operator.
+    pub(super) operators: Vec<(usize, Resolved<&'static Function>)>,
     /// The versioned rules on which the entries depend.
     pub rule_sets: BTreeSet<RuleSet>,
     /// Whether the entries are those that this node would compute. Otherwise it neither reads nor maintains them.
@@ -143,7 +145,10 @@ impl IndexRules {
         rule_sets.extend(
             index.keys.iter().any(|key| key.terms == Some(lc_sql_types::Terms::Trigrams)).then_some(RuleSet::Unicode),
         );
+        let others = index.exclusion.iter().enumerate().filter(|(_, symbol)| *symbol != "=");
+        let operators = others.map(|(at, symbol)| Ok((at, resolve_operator(symbol, &[index.keys[at].ty; 2], cx)?)));
         Ok(Self {
+            operators: operators.collect::<Result<_>>()?,
             keys,
             predicate,
             positions,

@@ -37,6 +37,13 @@ pub struct AdminRequest {
     pub body: Bytes,
 }
 
+impl AdminRequest {
+    fn is_change(&self) -> bool {
+        let mut parameters = self.uri.split_once('?').map_or("", |(_, query)| query).split('&');
+        self.method != "GET" && !parameters.any(|it| matches!(it, "dry_run" | "dry_run=" | "dry_run=true"))
+    }
+}
+
 /// The response to an [`AdminRequest`].
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct AdminResponse {
@@ -169,8 +176,8 @@ impl Node {
             }
         }
         let kind = if refusal.kind == RefusalKind::Unknown { RefusalKind::Unknown } else { RefusalKind::Unavailable };
-        let is_change = request.method != "GET" && !request.uri.contains("dry_run");
-        let outcome = if is_change && kind == RefusalKind::Unknown { "; it may have made the change" } else { "" };
+        let outcome =
+            if request.is_change() && kind == RefusalKind::Unknown { "; it may have made the change" } else { "" };
         Err(Refusal::new(kind, format!("shard {shard} is unreachable: {refusal}{outcome}")))
     }
 
@@ -256,3 +263,16 @@ fn listed(map: &ShardMap, number: u16, own: Option<&Description>) -> api::Shard 
 
 /// A little less than the limit of the HTTP API.
 pub(super) const RELAY_MAX: Duration = Duration::from_secs(55);
+
+#[cfg(test)]
+mod tests {
+    use super::AdminRequest;
+
+    #[test]
+    fn only_the_parameter_makes_a_dry_run() {
+        let is_change =
+            |uri: &str| AdminRequest { method: "PATCH".into(), uri: uri.into(), ..Default::default() }.is_change();
+        assert!(["/v1/tables/dry_runs", "/v1/tables/t?dry_run=false"].into_iter().all(is_change));
+        assert!(!["/v1/tables/t?dry_run", "/v1/tables/t?a=1&dry_run=true"].into_iter().any(is_change));
+    }
+}

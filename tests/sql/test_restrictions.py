@@ -2,6 +2,7 @@
 
 import uuid
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 
 import psycopg
 import pytest
@@ -280,3 +281,31 @@ def test_a_transaction_can_be_retried_if_its_home_gets_local_acks_before_the_com
     assert failure(client, "COMMIT") == "40001"
     transact(client, *UNRELATED)
     assert value(client, "SELECT sold FROM products") == 3
+
+
+def test_a_transaction_can_be_retried_if_its_clients_node_learns_of_local_acks_last(start_cluster):
+    cluster = start_cluster(regions=[US, EU, CENTRAL], options=NEARBY)
+    at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
+    at(cluster, US).connect().execute(f"""
+        CREATE TABLE east (n int); CREATE TABLE pay (n int);
+        CREATE TABLE central (n int) LOCALITY REGIONAL BY TABLE IN "{CENTRAL}"
+    """)
+    at(cluster, EU).connect().execute(f"""
+        ALTER TABLE pay CONFIGURE ZONE USING constraints = '{{"+region={EU}": 1, "+region={CENTRAL}": 1}}',
+        lease_preferences = '[[+region={EU}]]'
+    """)
+    cluster.wait_converged(has_restricted_data=True)
+    client, zone = at(cluster, CENTRAL).connect(), "sql@shop:5"
+    statements = ["INSERT INTO east VALUES (1)", "INSERT INTO central VALUES (1)"]
+    transact(client, *statements)
+    for region in (US, EU):
+        cluster.fault("slow", CENTRAL, region, "--rtt-ms", "900")
+    with ThreadPoolExecutor() as pool:
+        altered = pool.submit(cluster.cli, "table", "alter", zone, "--failover", "manual", "--ack", "local", node=EU)
+        wait_until(lambda: cluster.json("table", "show", zone, node=EU)["policy"]["ack"] == "local", "eu-west has the change")
+        with suppress(psycopg.errors.SerializationFailure):
+            transact(client, *statements)
+        altered.result()
+    cluster.fault("heal")
+    transact(client, *statements)
+    assert value(client, "SELECT (SELECT count(*) FROM east) - (SELECT count(*) FROM central)") == 0

@@ -89,8 +89,8 @@ pub struct Transaction {
     /// Whether a write of this session has succeeded. Others may lack the right to delete garbage.
     is_writer: Cell<bool>,
     home: Cell<Partition>,
-    /// Whether the home could anchor a commit when it was chosen.
-    was_home_durable: Cell<bool>,
+    /// See [`Transaction::allow_other_home`].
+    has_other_home: Cell<bool>,
     needs_main: Cell<bool>,
     missing: Cell<Partitions>,
     /// The partitions of the last transaction that failed because its snapshot lacked some of them.
@@ -158,7 +158,7 @@ impl Transaction {
             fault: Cell::new(None),
             is_writer: Cell::new(false),
             home: Cell::default(),
-            was_home_durable: Cell::default(),
+            has_other_home: Cell::default(),
             needs_main: Cell::default(),
             missing: Cell::default(),
             retry_partitions: Cell::default(),
@@ -199,14 +199,12 @@ impl Transaction {
     /// Chooses the partition whose primary this node must be to write. It stores the records of the session's commits.
     pub fn set_home(&self, home: Partition) {
         self.home.set(home);
-        self.was_home_durable.set(false);
+        self.has_other_home.set(false);
     }
 
-    /// Like [`Transaction::set_home`], for a coordinator. Its commit can be retried if the home becomes lossy meanwhile.
-    pub fn coordinate_at(&self, home: Partition) {
-        self.home.set(home);
-        let is_durable = home != Partition::MAIN && self.storage.borrow_mut().place(home).is_ok_and(|it| !it.is_lossy);
-        self.was_home_durable.set(is_durable);
+    /// If the home is lossy at the commit, a retry would choose another one. The commit then fails with 40001.
+    pub fn allow_other_home(&self) {
+        self.has_other_home.set(true);
     }
 
     /// The main partition, until another one is chosen.

@@ -39,7 +39,7 @@ impl Transaction {
             is_lossy |= anchor.is_lossy;
         }
         // For example, a second node has joined the region of a partition with `ack=local`. A retry chooses another home.
-        if self.was_home_durable.get() && self.place(self.home())?.is_lossy {
+        if self.has_other_home.get() && self.place(self.home())?.is_lossy {
             bail!(SERIALIZATION_FAILURE, "the transaction's coordinator can no longer commit it; it can be retried");
         }
         let rule = match is_lossy {

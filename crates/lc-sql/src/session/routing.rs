@@ -217,7 +217,7 @@ impl Session {
         if needs.primary || is_held || ties && may_move && self.routing.role != Role::Detached {
             if is_regional && self.can_move() {
                 let is_alone = self.routing.is_last && self.block.status == Status::Implicit && !is_held;
-                self.move_to(self.choose_home(needs, slice::from_ref(parsed), is_alone)?)?;
+                self.move_home(needs, slice::from_ref(parsed), is_alone)?;
             }
             return self.pin();
         } else if is_regional && self.can_move() && self.routing.role == Role::Client {
@@ -252,7 +252,7 @@ impl Session {
                 Some(scope) => {
                     let needs = script_needs(&mut scope.context(&self.txn, &mut self.state), statements)?;
                     if needs.primary || self.state.settings.isolation != Isolation::ReadCommitted {
-                        self.move_to(self.choose_home(needs, statements, false)?)?;
+                        self.move_home(needs, statements, false)?;
                     }
                 }
             }
@@ -266,11 +266,23 @@ impl Session {
     }
 
     /// `is_alone`: the statements are a whole transaction. Otherwise later ones may bring values of any table.
+    fn move_home(&mut self, needs: Needs, statements: &[Parsed], is_alone: bool) -> Result<()> {
+        let home = match self.routing.role {
+            Role::Forwarded { home, .. } if self.routing.is_home_given && !needs.main => home,
+            _ => self.choose_home(needs, statements, is_alone)?,
+        };
+        self.move_to(home)?;
+        // The home can become lossy later, or may have since it was chosen: the client's node can be the last to know.
+        let is_durable = || self.txn.place(home).map(|place| !place.is_lossy);
+        let is_avoided = || self.choose_home(needs, statements, is_alone).map(|other| other != home);
+        if home != Partition::MAIN && (is_durable()? || is_avoided()?) {
+            self.txn.allow_other_home();
+        }
+        Ok(())
+    }
+
     fn choose_home(&self, needs: Needs, statements: &[Parsed], is_alone: bool) -> Result<Partition> {
         let Some(regions) = self.routing.regions.as_ref().filter(|_| !needs.main) else { return Ok(Partition::MAIN) };
-        if let (Role::Forwarded { home, .. }, true) = (&self.routing.role, self.routing.is_home_given) {
-            return Ok(*home);
-        }
         let (own, reached) = (regions.partition_of(&self.state.region), self.residency.reached_by(statements));
         let restricted = if is_alone { reached } else { self.residency.occupied };
         let inner = self.home_within(restricted, needs, own)?;
@@ -336,7 +348,7 @@ impl Session {
         if matches!(self.routing.role, Role::Forwarded { home: served, .. } if served != home) {
             return self.leave();
         }
-        self.txn.coordinate_at(home);
+        self.txn.set_home(home);
         self.require_primary()
     }
 

@@ -182,3 +182,12 @@ def test_redis_rules_open_a_database_only_if_they_say_so(nodes):
         node.cli("user", "set", name, f"on >secret {rules}")
     assert "permission denied" in refusal(replace(server, name="shop", user="ann"), password="secret")
     assert failure(replace(server, user="bob").connect(password="secret"), "DROP DATABASE shop") == "42501"
+
+
+def test_the_search_for_blockers_takes_no_round_trip_for_each_pair_of_sessions(start_cluster):
+    """With one for each of the 1,600 pairs, the query would take six minutes."""
+    cluster = start_cluster(regions=[US, EU, AP])
+    *_idle, observer = (at(cluster, AP, "postgres").connect() for _ in range(40))
+    observer.execute("SET statement_timeout = '1min'")
+    pairs = "pg_stat_activity waiting JOIN pg_stat_activity blocker ON blocker.pid = ANY (pg_blocking_pids(waiting.pid))"
+    assert value(observer, f"SELECT count(*) FROM {pairs}") == 0

@@ -2,11 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
 
 use lc_sql_txn::{LockInfo, LockName, Partition, WaitInfo};
 use serde::{Deserialize, Serialize};
 
 use super::{Engine, State};
+
+/// A loop that polls for a session or a lock sees a change this much later.
+const OVERVIEW_AGE_MAX: Duration = Duration::from_millis(100);
 
 /// A row of `pg_stat_activity`. Times are counted from 1970.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -243,12 +248,20 @@ impl State {
         Viewer { user: (!self.is_superuser()).then(|| self.role().to_owned()), regions: vec![self.region.clone()] }
     }
 
-    /// The sessions and locks of all reachable nodes.
-    pub fn overview(&self) -> Overview {
-        self.host.monitor().map_or_else(|| self.engine.overview(&self.viewer()), |it| it.overview(self.viewer()))
+    /// The sessions and locks of all reachable nodes. A statement may ask for each row of a join, and an answer takes a
+    /// round trip, so the statement reuses a recent one.
+    pub fn overview(&self) -> Rc<Overview> {
+        let mut known = self.attempt.overview.borrow_mut();
+        known.take_if(|(_, arrived)| self.now().saturating_sub(*arrived) >= OVERVIEW_AGE_MAX);
+        let ask = || match self.host.monitor() {
+            Some(monitor) => monitor.overview(self.viewer()),
+            None => self.engine.overview(&self.viewer()),
+        };
+        known.get_or_insert_with(|| (Rc::new(ask()), self.now())).0.clone()
     }
 
     pub(crate) fn signal(&self, pid: u32, terminates: bool) -> Signalled {
+        self.attempt.overview.take();
         match self.host.monitor() {
             Some(monitor) => monitor.signal(self.viewer(), pid, terminates),
             None => self.engine.signal(&self.viewer(), pid, terminates),

@@ -4,11 +4,12 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use lc_sql_syntax::ast::Event;
 use lc_sql_txn::{Partition, Partitions, Place};
 
-use super::StoredRows;
+use super::{Overview, StoredRows};
 use crate::schema::{ColumnId, Table};
 
 /// Reset when a statement starts, and when it runs again.
@@ -26,6 +27,8 @@ pub(crate) struct Attempt {
     pub local: Partitions,
     pub readable: Partitions,
     pub places: BTreeMap<Partition, Place>,
+    /// The last result of [`State::overview`](super::State::overview), and when it arrived.
+    pub overview: RefCell<Option<(Rc<Overview>, Duration)>>,
 }
 
 /// One kind of change that a statement makes to a table with triggers, itself or through cascades.

@@ -167,7 +167,7 @@ fn lock_type(locked: Locked) -> &'static str {
 }
 
 pub(super) fn locks(rows: &mut Rows) -> Result<()> {
-    for lock in rows.cx.session.overview().locks {
+    for lock in &rows.cx.session.overview().locks {
         let (relation, key) = match lock.locked {
             Locked::Relation(oid) => (Some(oid), None),
             // Another database's schema is not at hand.

@@ -399,7 +399,7 @@ impl Transaction {
                 FEATURE_NOT_SUPPORTED,
                 "this statement needs the primary region, but its transaction runs in another"
             )
-            .with_hint("Make it the first statement of its transaction, or connect to the primary region.")
+            .with_hint("Close any WITH HOLD cursors, and begin a transaction with this statement. Or connect to the primary region.")
         })
     }
 

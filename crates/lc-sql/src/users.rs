@@ -13,7 +13,7 @@ use lc_sql_types::{Error, Result, bail, error};
 
 use crate::context::Context;
 use crate::state::user_edits::{EDITS_MAX, access, edit};
-use crate::state::{Access, OWNER_ROLE, State, settings};
+use crate::state::{OWNER_ROLE, State, settings};
 
 pub(crate) fn change_access_in_code(cx: &mut Context, statement: &Statement) -> Result<()> {
     authorize(cx.session, cx.txn, statement)?;

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 
 use lc_sql_txn::Partition;
 use lc_sql_types::{Error, Result, error};
-use serde::{Deserialize, Serialize};
 
 use super::{Session, Status};
 use crate::state::notifications::{Start, readable, topic};

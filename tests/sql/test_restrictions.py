@@ -299,7 +299,7 @@ def test_a_transaction_can_be_retried_if_its_clients_node_learns_of_local_acks_l
     statements = ["INSERT INTO east VALUES (1)", "INSERT INTO central VALUES (1)"]
     transact(client, *statements)
     for region in (US, EU):
-        cluster.fault("slow", CENTRAL, region, "--rtt-ms", "900")
+        cluster.fault("slow", CENTRAL, region, "--rtt-ms", "300")
     with ThreadPoolExecutor() as pool:
         altered = pool.submit(cluster.cli, "table", "alter", zone, "--failover", "manual", "--ack", "local", node=EU)
         wait_until(lambda: cluster.json("table", "show", zone, node=EU)["policy"]["ack"] == "local", "eu-west has the change")

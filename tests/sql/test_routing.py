@@ -202,3 +202,10 @@ def test_remote_regions_read_their_own_snapshots(start_cluster):
             for statement in ("UPDATE t SET n = 0", "DROP TABLE t", "SELECT pg_advisory_lock(1)"):
                 assert failure(reader, statement) == "25006"
     assert "COPY public.t" in at(cluster, "moon").run("pg_dump")
+
+@pytest.mark.parametrize("begin", ["ISOLATION LEVEL REPEATABLE READ READ ONLY; SELECT 1", "READ ONLY; DECLARE c CURSOR FOR SELECT 1"])
+def test_a_read_only_transaction_in_another_region_is_not_told_to_retry_in_vain(regional, begin):
+    client = regional[EU].connect()
+    for statement in f"BEGIN {begin}".split("; "):
+        client.execute(statement)
+    assert failure(client, "SELECT pg_advisory_lock(1)") == "0A000"

@@ -91,7 +91,6 @@ pub struct Transaction {
     home: Cell<Partition>,
     /// See [`Transaction::allow_other_home`].
     has_other_home: Cell<bool>,
-    needs_main: Cell<bool>,
     missing: Cell<Partitions>,
     /// The partitions of the last transaction that failed because its snapshot lacked some of them.
     retry_partitions: Cell<Partitions>,
@@ -111,6 +110,8 @@ pub struct Transaction {
 struct Progress {
     isolation: Isolation,
     is_read_only: bool,
+    /// Whether it was tied to a node that was not the primary of its home.
+    is_at_replica: bool,
     is_deferrable: bool,
     /// The primaries whose history has this serializable transaction.
     histories: Vec<Arc<Primary>>,
@@ -159,7 +160,6 @@ impl Transaction {
             is_writer: Cell::new(false),
             home: Cell::default(),
             has_other_home: Cell::default(),
-            needs_main: Cell::default(),
             missing: Cell::default(),
             retry_partitions: Cell::default(),
             primaries: RefCell::default(),
@@ -207,6 +207,12 @@ impl Transaction {
         self.has_other_home.set(true);
     }
 
+    /// Ties a read-only transaction to this node, which need not be a primary. A retry would run here too.
+    pub fn stay_here(&self) {
+        let is_at_replica = !self.is_primary();
+        self.progress.borrow_mut().is_at_replica = is_at_replica;
+    }
+
     /// The main partition, until another one is chosen.
     pub fn home(&self) -> Partition {
         self.home.get()
@@ -246,11 +252,6 @@ impl Transaction {
     /// Where a partition is.
     pub fn place(&self, partition: Partition) -> Result<Place> {
         self.access(|storage| storage.place(partition))
-    }
-
-    /// Whether something has failed since the last call because it runs only at the main partition's primary.
-    pub fn take_needs_main(&self) -> bool {
-        self.needs_main.take()
     }
 
     /// The partitions that reads have not found in their snapshots since the last call.
@@ -390,11 +391,12 @@ impl Transaction {
 
     /// Joins the main partition's primary, for what cannot be requested from another node.
     fn join_main(&self) -> Result<Arc<Primary>> {
-        if self.home() == Partition::MAIN && !self.has_remote_locks(Partition::MAIN) {
-            return self.join(Partition::MAIN);
+        if self.home() == Partition::MAIN && !self.progress.borrow().is_at_replica {
+            // With such locks, the primary has left this node since the transaction was sent here. A retry follows it.
+            let has_left = self.has_remote_locks(Partition::MAIN);
+            return if has_left { Err(self.report(Fault::lost())) } else { self.join(Partition::MAIN) };
         }
         self.local(Partition::MAIN)?.ok_or_else(|| {
-            self.needs_main.set(true);
             error!(
                 FEATURE_NOT_SUPPORTED,
                 "this statement needs the primary region, but its transaction runs in another"

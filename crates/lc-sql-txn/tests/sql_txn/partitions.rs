@@ -260,3 +260,22 @@ fn a_rollback_releases_exactly_the_later_locks_that_the_coordinator_has_forgotte
     cluster.commit(EAST, &[3]);
     assert!(keys().all(|key| cluster.is_free(EAST, &key) && cluster.has(EAST, &key) == (key[0] < 17)));
 }
+
+#[test]
+fn work_for_the_main_primary_is_retried_only_if_that_has_left_the_node() {
+    let cluster = Cluster::new();
+    for (stays, expected) in [(false, "40001"), (true, "0A000")] {
+        for has_lock in [false, true] {
+            let session = cluster.session(EAST);
+            session.set_home(Partition::MAIN);
+            if stays {
+                session.stay_here();
+            }
+            if has_lock {
+                session.lock(LockName::key(cluster.map, b"key"), LockMode::Exclusive, LockWait::Wait).unwrap();
+            }
+            assert_eq!(code(session.create_storage()), expected, "stays: {stays}, has a lock: {has_lock}");
+            assert_eq!(session.take_primary_fault().is_some(), !stays);
+        }
+    }
+}

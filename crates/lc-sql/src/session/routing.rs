@@ -223,6 +223,9 @@ impl Session {
         } else if is_regional && self.can_move() && self.routing.role == Role::Client {
             self.route_read(parsed, needs.home)?;
         }
+        if ties && is_regional {
+            self.txn.stay_here();
+        }
         self.block.is_pinned = ties;
         Ok(())
     }

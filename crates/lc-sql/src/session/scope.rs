@@ -50,6 +50,7 @@ impl Session {
             // A snapshot that grew with each statement could fail with 40001, which pg_dump does not retry.
             Some((local, regions)) if is_stable && is_read_only && !self.state.has_queried => {
                 self.routing.destination = None;
+                self.txn.stay_here();
                 let partitions = self.readable_partitions(&local.schema, &regions)?;
                 let snapshot = self.txn.snapshot_in(partitions, self.state.freshness)?;
                 self.fixed_scope(snapshot, true)?

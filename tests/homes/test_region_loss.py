@@ -80,17 +80,21 @@ def remove_home(cluster: Cluster) -> None:
 
 
 def assert_removed_region_exports(cluster: Cluster, received: int, only_at_home: int) -> None:
-    """The removed machine returns. It refuses writes, and exports the writes that no other region has."""
+    """The removed machine returns. It refuses clients, and exports the writes that no other region has."""
+    # It answers reads only until it learns of its removal.
+    cluster.fault("cut", HOME)
     cluster.fault("start", HOME)
-    wait_until(lambda: error_code(cluster, HOME, "INCR", KEY) == "UNAVAILABLE", f"{HOME} refuses writes", TIMEOUT_S)
+    # This includes increments whose replies were in flight when the partition began.
+    extra = int(call(cluster, HOME, "GET", KEY)) - received
+    assert extra >= only_at_home
+    cluster.fault("heal", "--no-wait")
+    wait_until(lambda: error_code(cluster, HOME, "GET", KEY) == "UNAVAILABLE", f"{HOME} refuses reads", TIMEOUT_S)
+    assert error_code(cluster, HOME, "INCR", KEY) == "UNAVAILABLE"
 
     def exported() -> int:
         writes = map(json.loads, cluster.run("stranded", "export", node=HOME).stdout.splitlines())
         return sum(write["key"] == KEY and write["elsewhere"] == "no" for write in writes)
 
-    # This includes increments whose replies were in flight when the partition began.
-    extra = int(call(cluster, HOME, "GET", KEY)) - received
-    assert extra >= only_at_home
     wait_until(lambda: exported() == extra, f"{extra} increments are exported", TIMEOUT_S)
 
 

@@ -33,7 +33,7 @@ mod test_hooks;
 mod watchdog;
 
 pub use admin::raised_dials::{durability_dials, is_automatic, is_set_by_operator};
-pub use blocking::run_blocking;
+pub use blocking::{run_blocking, spawn_mostly_blocking};
 pub use config::{Config, LinkConfig, Peer, Queues, RemoteConfig};
 pub use control_plane::BEGINS_CLUSTER;
 pub use encryption::create_store;

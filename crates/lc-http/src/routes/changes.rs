@@ -98,7 +98,7 @@ async fn open(asked: &mut Asked) -> Result<Response, Problem> {
     let (sender, receiver) = mpsc::channel(1);
     let stream =
         Stream { feed, follows, body_memory: asked.behind.body_memory.clone(), readmission: asked.readmission.take() };
-    tokio::spawn(stream.run(first, sender));
+    lc_node::spawn_mostly_blocking(stream.run(first, sender));
     let headers = [
         (header::CONTENT_TYPE, "text/event-stream"),
         (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),

@@ -1,5 +1,6 @@
 //! The workspace's crates, as cargo describes them.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use serde_json::Value;
@@ -22,8 +23,8 @@ pub fn all() -> Result<Vec<Crate>, Failure> {
     Ok(packages.iter().map(|package| read(package, word(&metadata["workspace_root"]))).collect())
 }
 
-/// Whether building `top` builds `other`.
-pub fn needs(crates: &[Crate], top: &str, other: &str) -> bool {
+/// The names of the crates that building `top` builds, including `top`.
+pub fn needed_by(crates: &[Crate], top: &str) -> BTreeSet<String> {
     let mut found = vec![top];
     for index in 0.. {
         let Some(&name) = found.get(index) else { break };
@@ -33,7 +34,7 @@ pub fn needs(crates: &[Crate], top: &str, other: &str) -> bool {
             }
         }
     }
-    found.contains(&other)
+    found.into_iter().map(str::to_owned).collect()
 }
 
 fn read(package: &Value, root: &str) -> Crate {

@@ -2,6 +2,8 @@
 //!
 //! A step declares its inputs. A file that no rule here knows, such as `Cargo.lock`, is an input of every step.
 
+use std::collections::{BTreeMap, BTreeSet};
+
 use super::step::Step;
 use super::{simulation, steps};
 use crate::crates::{self, Crate};
@@ -34,11 +36,15 @@ const DECLARED_FOLDERS: &[&str] = &["console", "docs", "examples", "packaging"];
 /// Determines which steps read a file.
 pub(super) struct Inputs {
     crates: Vec<Crate>,
+    /// What each crate needs. It is computed once, because each fingerprint asks for every file.
+    needs: BTreeMap<String, BTreeSet<String>>,
 }
 
 impl Inputs {
     pub fn of_workspace() -> Result<Inputs, Failure> {
-        Ok(Inputs { crates: crates::all()? })
+        let crates = crates::all()?;
+        let needs = crates.iter().map(|it| (it.name.clone(), crates::needed_by(&crates, &it.name))).collect();
+        Ok(Inputs { crates, needs })
     }
 
     /// A hash of the inputs of one job, or of the whole step if `job` is empty. `tree` is the output of
@@ -74,7 +80,7 @@ impl Inputs {
             Input::Crates => self.crate_of(path).is_some(),
             Input::Folder(folder) => is_in(path, folder),
             Input::Sources(top) | Input::Program(top) => self.crate_of(path).is_some_and(|owner| {
-                !is_in(path, &format!("{}/tests", owner.folder)) && crates::needs(&self.crates, top, &owner.name)
+                !is_in(path, &format!("{}/tests", owner.folder)) && self.needs[top].contains(&owner.name)
             }),
         }
     }

@@ -13,8 +13,7 @@ def program() -> str:
     """Builds the example, unless `LIGHTCONE_CLIENT_SHELL` names it."""
     if given := os.environ.get("LIGHTCONE_CLIENT_SHELL"):
         return given
-    command = ["cargo", "build", "--profile", "ci", "--workspace", "--features", "lightcone/bucket", "--example", "shell",
-               "--message-format", "json"]
+    command = ["cargo", "build", "--workspace", "--features", "lc-features/bucket", "--example", "shell", "--message-format", "json"]
     built = subprocess.run(command, cwd=Path(__file__).parent, stdout=subprocess.PIPE, text=True, check=True)
     messages = [json.loads(line) for line in built.stdout.splitlines()]
     return next(message["executable"] for message in messages if message.get("executable"))

@@ -1,5 +1,5 @@
 # Three regions on one host, with TLS and persistent volumes: docker compose up --wait
-# Redis clients connect to the ports 7001 to 7003, and the console is on the ports 8001 to 8003.
+# The ports are 5441 to 5443 for PostgreSQL clients, 7001 to 7003 for Redis clients, and 8001 to 8003 for the console.
 name: lightcone
 
 x-node: &node
@@ -23,10 +23,11 @@ services:
     environment:
       LIGHTCONE_REGION: us-east
       LIGHTCONE_LINK_ADDRESS: us-east:9001
+      LIGHTCONE_SQL_PORT: "5441"
       LIGHTCONE_RESP_PORT: "7001"
       LIGHTCONE_HTTP_PORT: "8001"
       LIGHTCONE_AT: https://us-east:8001
-    ports: ["127.0.0.1:7001:7001", "127.0.0.1:8001:8001"]
+    ports: ["127.0.0.1:7001:7001", "127.0.0.1:8001:8001", "127.0.0.1:5441:5441"]
     volumes: ["us-east:/var/lib/lightcone", "secrets:/secrets"]
 
   eu-west:
@@ -37,10 +38,11 @@ services:
       LIGHTCONE_REGION: eu-west
       LIGHTCONE_JOIN: https://us-east:8001
       LIGHTCONE_LINK_ADDRESS: eu-west:9002
+      LIGHTCONE_SQL_PORT: "5442"
       LIGHTCONE_RESP_PORT: "7002"
       LIGHTCONE_HTTP_PORT: "8002"
       LIGHTCONE_AT: https://eu-west:8002
-    ports: ["127.0.0.1:7002:7002", "127.0.0.1:8002:8002"]
+    ports: ["127.0.0.1:7002:7002", "127.0.0.1:8002:8002", "127.0.0.1:5442:5442"]
     volumes: ["eu-west:/var/lib/lightcone", "secrets:/secrets:ro"]
 
   ap-northeast:
@@ -51,10 +53,11 @@ services:
       LIGHTCONE_REGION: ap-northeast
       LIGHTCONE_JOIN: https://us-east:8001
       LIGHTCONE_LINK_ADDRESS: ap-northeast:9003
+      LIGHTCONE_SQL_PORT: "5443"
       LIGHTCONE_RESP_PORT: "7003"
       LIGHTCONE_HTTP_PORT: "8003"
       LIGHTCONE_AT: https://ap-northeast:8003
-    ports: ["127.0.0.1:7003:7003", "127.0.0.1:8003:8003"]
+    ports: ["127.0.0.1:7003:7003", "127.0.0.1:8003:8003", "127.0.0.1:5443:5443"]
     volumes: ["ap-northeast:/var/lib/lightcone", "secrets:/secrets:ro"]
 
 volumes:

@@ -7,6 +7,7 @@ import subprocess
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import psycopg
 import redis
 
 
@@ -91,3 +92,9 @@ def tls_client(port: int, secrets: Path) -> redis.Redis:
     password = (secrets / "resp.password").read_text().strip()
     tls = {"ssl": True, "ssl_ca_certs": str(secrets / "authority.pem"), "ssl_check_hostname": False}
     return redis.Redis("127.0.0.1", port, password=password, decode_responses=True, socket_timeout=30, **tls)
+
+
+def sql(port: int, password: str, statement: str) -> list[tuple]:
+    with psycopg.connect(host="127.0.0.1", port=port, user="default", password=password, dbname="postgres") as session:
+        cursor = session.execute(statement)
+        return cursor.fetchall() if cursor.description else []

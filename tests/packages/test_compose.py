@@ -6,7 +6,7 @@ import subprocess
 from graphlib import TopologicalSorter
 from pathlib import Path
 
-from containers import Container, Mount, Runtime, tls_client
+from containers import Container, Mount, Runtime, sql, tls_client
 from harness import wait_until
 
 
@@ -34,6 +34,17 @@ def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Pa
     assert not (secrets / "authority.key").exists()
     assert third.set("ready", "a healthy node accepts writes") and first.set("greeting", "hello")
     wait_until(lambda: third.get("greeting") == "hello", "the write is replicated")
+
+    # The README's SQL example.
+    password = (secrets / "resp.password").read_text().strip()
+    us, eu = (services[name]["ports"][2]["target"] for name in ("us-east", "eu-west"))
+    sql(us, password, "CREATE TABLE users (name text PRIMARY KEY); INSERT INTO users VALUES ('Ann')")
+    containers["us-east"].process.kill()
+    containers["us-east"].process.wait()
+    sql(eu, password, "INSERT INTO users VALUES ('Bob')")
+    containers["us-east"].start()
+    wait_healthy(containers["us-east"])
+    assert sql(us, password, "SELECT name FROM users ORDER BY name") == [("Ann",), ("Bob",)]
 
     assert [container.stop() for container in containers.values()] == [0, 0, 0]
     for container in containers.values():

@@ -9,9 +9,7 @@ from pathlib import Path
 
 import pytest
 from machine import NAMES, Machine, follow
-from manual import START, blocks
-
-CHECKOUT = Path(__file__).parents[2]
+from manual import CHECKOUT, START, blocks, readme_examples
 
 
 class Host(Machine):
@@ -61,12 +59,30 @@ def hosts(packages: Path, tmp_path: Path) -> Iterator[dict[str, Host]]:
         host.close()
 
 
+def install(host: Host, kind: str) -> None:
+    assert host.run("command -v lightcone")[0] != 0
+    for line in blocks("install.md", kind)[0].splitlines():
+        printed = host.must(line)
+    assert re.fullmatch(r"lightcone \d+\.\d+\.\d+ \(\w+\)", printed)
+
+
+@pytest.mark.parametrize("kind", ["tarball", "deb"])
+def test_the_examples_of_the_readme_run(hosts: dict[str, Host], kind: str) -> None:
+    host = hosts["db1"]
+    install(host, kind)
+    host.must("lightcone dev > dev.log 2>&1 & dev=$!")
+    try:
+        host.must("grep -c '^ready' dev.log", "1")
+        for commands, expected in readme_examples():
+            printed = [line for command in commands.splitlines() for line in host.must(command).splitlines()]
+            assert [line for line in printed if line in expected] == expected, printed
+    finally:
+        host.run("kill $dev; wait $dev")
+
+
 def install_and_form_a_cluster(hosts: dict[str, Host], kind: str, page: str) -> None:
     for host in hosts.values():
-        assert host.run("command -v lightcone")[0] != 0
-        for line in blocks("install.md", kind)[0].splitlines():
-            printed = host.must(line)
-        assert re.fullmatch(r"lightcone \d+\.\d+\.\d+ \(\w+\)", printed)
+        install(host, kind)
     assert follow(page, hosts) > 10
     first = hosts["db1"]
     assert first.must("ps -o user:20= -p $(cat /tmp/pid)") == "lightcone"

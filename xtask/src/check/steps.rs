@@ -147,7 +147,7 @@ pub const STEPS: &[Step] = &[
     )
     .long(Only)
     .schedule(Pool)
-    .reads(&[SERVER, MANUAL, PACKAGING]),
+    .reads(&[SERVER, MANUAL, PACKAGING, Folder("README.md")]),
     Step::suite("recovery", "destroy a cluster that was installed from the tarball, and restore it by the manual")
         .long(Only)
         .reads(&[SERVER, MANUAL, PACKAGING]),

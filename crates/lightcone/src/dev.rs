@@ -6,6 +6,7 @@ mod encryption;
 pub(crate) mod fault;
 mod faults;
 mod frontends;
+mod link_ports;
 mod orders;
 mod plan;
 mod relay;

@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+use std::net::{Ipv4Addr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use lc_node::{Shard, SlotRange};
 use lc_plan::Place;
 
 use super::faults::{Faults, Weather};
+use super::link_ports;
 use super::orders::node_name;
 use super::routing::RoutingOptions;
 use crate::Error;
@@ -329,9 +330,9 @@ fn places(regions: &[String], nodes_per_region: u16) -> Result<Vec<Place>, Error
 fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<Vec<Member>, Error> {
     let (regions, nodes) = (places.len() as u16, options.nodes_per_region);
     let per_region = nodes * options.shards + options.spares;
-    let links = free_link_ports(usize::from(regions * per_region))?;
+    link_ports::reserve_joined(directory);
     let seats = (0u16..).zip(places).flat_map(|(k, place)| (0..per_region).map(move |seat| (k, place, seat)));
-    let member = |((k, place, seat), link_port): ((u16, &Place, u16), u16)| {
+    let member = |(k, place, seat): (u16, &Place, u16)| {
         let is_spare = seat >= nodes * options.shards;
         let is_sharded = options.shards > 1 && !is_spare;
         let (s, n) = if is_spare { (0, seat) } else { (seat / nodes, seat % nodes) };
@@ -362,12 +363,12 @@ fn members(options: &DevOptions, places: &[Place], directory: &Path) -> Result<V
             http_port: port(options.http_base, "HTTP", "--http-base")?,
             sql_port: None,
             // The address identifies a spare, so it stays the same.
-            link_port: super::spares::joined(&directory).map_or(link_port, |(_, port)| port),
+            link_port: super::spares::joined(&directory).map_or_else(link_ports::reserve, |(_, port)| Ok(port))?,
             directory,
             place: place.clone(),
         })
     };
-    seats.zip(links).map(member).collect()
+    seats.map(member).collect()
 }
 
 fn within(name: &str, value: f64, min: f64, max: f64) -> Result<f64, Error> {
@@ -440,20 +441,6 @@ fn take(port: u16, of: &str, option: &str) -> Result<TcpListener, Error> {
     Err(Error::Usage(format!(
         "port {port} (for {of}): {what}; stop the process that uses it, or pass another {option}"
     )))
-}
-
-/// Ports that are free at the moment for UDP, and for the TCP connections between shards. They are not kept occupied:
-/// each node takes its port a moment later.
-pub(super) fn free_link_ports(count: usize) -> Result<Vec<u16>, Error> {
-    let (mut occupied, mut ports) = (Vec::new(), Vec::new());
-    while ports.len() < count {
-        // Linux prefers odd ports for TCP listeners and even ones for connections, so no client takes this one first.
-        let bound = TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).and_then(|tcp| Ok((tcp.local_addr()?, tcp)));
-        let (address, tcp) = bound.map_err(Error::system("find free ports for links"))?;
-        ports.extend(UdpSocket::bind(address).ok().map(|_| address.port()));
-        occupied.push(tcp);
-    }
-    Ok(ports)
 }
 
 /// Between a node's HTTP port and its default SQL port.

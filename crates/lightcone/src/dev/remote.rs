@@ -12,7 +12,8 @@ use lc_env::{Clock, RealClock};
 use serde_json::json;
 use tokio::process::{Child, Command};
 
-use super::plan::{Plan, free_link_ports};
+use super::link_ports;
+use super::plan::Plan;
 use super::spares;
 use crate::Error;
 use crate::cli::DevOptions;
@@ -108,7 +109,7 @@ impl Remotes {
             return Ok(known);
         }
         let wish = json!({ "region": remote.name, "remote": { "delay_ms": remote.link_delay_ms() } });
-        let link_port = free_link_ports(1)?[0];
+        let link_port = link_ports::reserve()?;
         Ok((spares::join(self.near[0].3, &wish, (&remote.directory, link_port), &[]).await?, link_port))
     }
 

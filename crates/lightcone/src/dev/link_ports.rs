@@ -44,7 +44,9 @@ fn lock(port: u16) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::*;
+    use std::net::{Ipv4Addr, TcpListener, UdpSocket};
+
+    use super::{lock, reserve};
 
     #[test]
     fn a_port_stays_reserved_while_no_node_listens_on_it() {

@@ -23,13 +23,16 @@ class KeyFile:
 
     def __init__(self, path: Path) -> None:
         self.path = path
-        path.touch(mode=0o600)
         self.keys = [secrets.token_hex(32)]
         self.section = section(provider="file", key_file=path)
         self.save()
 
     def save(self) -> None:
-        self.path.write_text("".join(f"{key}\n" for key in self.keys))
+        """Replaces the file in one step, because a running node may read it at any time."""
+        new = self.path.with_suffix(".new")
+        new.touch(mode=0o600)
+        new.write_text("".join(f"{key}\n" for key in self.keys))
+        new.replace(self.path)
 
 
 def section(**settings: object) -> str:

@@ -10,6 +10,11 @@ from containers import Container, Mount, Runtime, sql, tls_client
 from harness import wait_until
 
 
+def is_consensus_table(container: Container, name: str) -> bool:
+    tables = json.loads(container.exec("lightcone", "table", "list", "--json").stdout)["tables"]
+    return any(it["name"] == name and "consensus" in str(it) and not it.get("target") for it in tables)
+
+
 def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Path, kubernetes_tools: Path) -> None:
     command = [kubernetes_tools / "docker-compose", "--file", packages / "compose.yaml", "config", "--format", "json"]
     services = json.loads(subprocess.run(command, capture_output=True, check=True).stdout)["services"]
@@ -39,6 +44,8 @@ def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Pa
     password = (secrets / "resp.password").read_text().strip()
     us, eu = (services[name]["ports"][2]["target"] for name in ("us-east", "eu-west"))
     sql(us, password, "CREATE TABLE users (name text PRIMARY KEY); INSERT INTO users VALUES ('Ann')")
+    wait_until(lambda: any("voters={1, 2, 3}" in it.log() for it in containers.values()), "the last node has a vote")
+    wait_until(lambda: is_consensus_table(second, "sql@postgres"), "the database fails over by itself")
     containers["us-east"].process.kill()
     containers["us-east"].process.wait()
     sql(eu, password, "INSERT INTO users VALUES ('Bob')")

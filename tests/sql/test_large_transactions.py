@@ -26,7 +26,7 @@ def state(connection: psycopg.Connection) -> tuple:
     return connection.execute(STATE).fetchone()
 
 
-@pytest.mark.parametrize("level", [pytest.param("READ COMMITTED", marks=pytest.mark.short), "REPEATABLE READ", "SERIALIZABLE"])
+@pytest.mark.parametrize("level", ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"])
 def test_a_migration_with_savepoints_upserts_and_cascades(compare, level):
     def play(database):
         (client := database.connect()).execute(TABLE)
@@ -59,6 +59,7 @@ def test_other_rows_stay_writable_and_the_changed_ones_are_locked(database):
     assert value(other, "SELECT sum(n) FROM t") == 60000 + 15
 
 
+@pytest.mark.short
 def test_a_timeout_a_crash_or_a_lack_of_space_leaves_all_or_nothing(nodes):
     server = serve_sql(node := nodes.init(US), "temporary_bytes_max = 25000000")
     node.start()
@@ -104,7 +105,6 @@ def test_the_checks_of_foreign_keys_spill(nodes):
     assert value(client, "SELECT count(*) FROM p") == 5
 
 
-@pytest.mark.short
 def test_a_feed_shows_the_rows_once_at_the_commit_and_resumes_within_it(regional_cluster, regional):
     feed = Feed(regional_cluster, regional[US])
     events = feed.read(TABLE, f"CREATE TABLE log (n int); ALTER TABLE t ADD home crdb_internal_region NOT NULL DEFAULT '{US}'", "ALTER TABLE t SET LOCALITY REGIONAL BY ROW AS home")
@@ -128,7 +128,7 @@ def test_restricted_rows_are_loaded_and_changed_in_their_region(regional_cluster
     assert not [it for it in files if it.exists() and b"canary-41" in it.read_bytes()]
 
 
-@pytest.mark.parametrize("share", [0.3, pytest.param(0.6, marks=pytest.mark.short), 0.75, 0.9])
+@pytest.mark.parametrize("share", [0.3, 0.6, 0.75, 0.9])
 def test_a_failover_keeps_all_of_a_transaction_or_nothing(start_cluster, share):
     cluster = start_cluster(options=NEARBY)
     (client := at(cluster, US, "postgres").create("shop").connect()).execute(TABLE)
@@ -170,7 +170,6 @@ def test_a_restore_to_any_time_has_all_of_a_transaction_or_nothing(nodes, tmp_pa
     assert found == sorted(found) and (found[0], found[-1]) == (0, 1)
 
 
-@pytest.mark.short
 def test_an_old_snapshot_outlasts_more_writes_than_the_memory_holds(database):
     reader, writer, client = (database.connect() for _ in range(3))
     client.execute(f"{TABLE}; CREATE TABLE u AS SELECT 1 AS id, 0 AS n UNION SELECT 2, 0")

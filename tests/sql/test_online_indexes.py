@@ -71,7 +71,7 @@ def test_an_index_that_is_built_beside_writers_has_every_row_once(database, isol
     assert client.execute(STATES).fetchall() == [("t_code_idx", True), ("t_n_idx", True)]
 
 
-@pytest.mark.parametrize("locality", ["REGIONAL", "GLOBAL", pytest.param("REGIONAL BY ROW", marks=pytest.mark.short), "restricted"])
+@pytest.mark.parametrize("locality", ["REGIONAL", "GLOBAL", "REGIONAL BY ROW", "restricted"])
 def test_the_same_from_other_regions(regional, locality):
     client = regional[EU].connect()
     if locality == "restricted":

@@ -5,7 +5,7 @@ import pytest
 from sessions import EU, US, rows_read, value
 from skewed_shop import TABLES, Shop
 
-SEEDS = [pytest.param(seed, marks=[pytest.mark.short] * (seed == 0)) for seed in range(6)]
+SEEDS = range(6)
 QUERIES = 150
 
 

@@ -35,6 +35,10 @@ class Container:
         self.process.terminate()
         return self.process.wait(timeout=60)
 
+    def kill(self) -> None:
+        self.process.kill()
+        self.process.wait()
+
     def log(self) -> str:
         return (self.runtime.directory / f"{self.name}.log").read_text()
 
@@ -83,15 +87,17 @@ class Runtime:
 
     def stop_all(self) -> None:
         for container in self.containers:
-            container.process.kill()
-            container.process.wait()
+            container.kill()
+
+
+def password_in(secrets: Path) -> str:
+    return (secrets / "resp.password").read_text().strip()
 
 
 def tls_client(port: int, secrets: Path) -> redis.Redis:
     """A client with the CA certificate and the password from a directory."""
-    password = (secrets / "resp.password").read_text().strip()
     tls = {"ssl": True, "ssl_ca_certs": str(secrets / "authority.pem"), "ssl_check_hostname": False}
-    return redis.Redis("127.0.0.1", port, password=password, decode_responses=True, socket_timeout=30, **tls)
+    return redis.Redis("127.0.0.1", port, password=password_in(secrets), decode_responses=True, socket_timeout=30, **tls)
 
 
 def sql(port: int, password: str, statement: str) -> list[tuple]:

@@ -6,13 +6,9 @@ import subprocess
 from graphlib import TopologicalSorter
 from pathlib import Path
 
-from containers import Container, Mount, Runtime, sql, tls_client
+from containers import Container, Mount, Runtime, tls_client
 from harness import wait_until
-
-
-def is_consensus_table(container: Container, name: str) -> bool:
-    tables = json.loads(container.exec("lightcone", "table", "list", "--json").stdout)["tables"]
-    return any(it["name"] == name and "consensus" in str(it) and not it.get("target") for it in tables)
+from readme import Node, run_readme_examples
 
 
 def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Path, kubernetes_tools: Path) -> None:
@@ -40,24 +36,14 @@ def test_three_regions_form_a_cluster_and_restart(runtime: Runtime, packages: Pa
     assert third.set("ready", "a healthy node accepts writes") and first.set("greeting", "hello")
     wait_until(lambda: third.get("greeting") == "hello", "the write is replicated")
 
-    # The README's SQL example.
-    password = (secrets / "resp.password").read_text().strip()
-    us, eu = (services[name]["ports"][2]["target"] for name in ("us-east", "eu-west"))
-    sql(us, password, "CREATE TABLE users (name text PRIMARY KEY); INSERT INTO users VALUES ('Ann')")
-    wait_until(lambda: any("voters={1, 2, 3}" in it.log() for it in containers.values()), "the last node has a vote")
-    wait_until(lambda: is_consensus_table(second, "sql@postgres"), "the database fails over by itself")
-    containers["us-east"].process.kill()
-    containers["us-east"].process.wait()
-    sql(eu, password, "INSERT INTO users VALUES ('Bob')")
-    containers["us-east"].start()
-    wait_healthy(containers["us-east"])
-    assert sql(us, password, "SELECT name FROM users ORDER BY name") == [("Ann",), ("Bob",)]
+    ports = {name: [it["target"] for it in services[name]["ports"]] for name in containers}
+    run_readme_examples([Node(containers[name], sql, resp) for name, (resp, _, sql) in ports.items()], secrets)
 
     assert [container.stop() for container in containers.values()] == [0, 0, 0]
     for container in containers.values():
         container.start()
-    wait_until(lambda: third.incr("visits"), "the third region serves writes again")
-    wait_until(lambda: first.get("visits") and first.get("greeting") == "hello", "the cluster replicates again")
+    wait_until(lambda: third.incr("restarts"), "the third region serves writes again")
+    wait_until(lambda: first.get("restarts") and first.get("greeting") == "hello", "the cluster replicates again")
 
     # A first node that has lost its volume must not create a second cluster.
     containers["us-east"].stop()

@@ -17,6 +17,7 @@ import pytest
 from containers import Container, Mount, Runtime, tls_client
 from harness import wait_until
 from manual import blocks
+from readme import Node, run_readme_examples
 
 Shell = Callable[[str], subprocess.CompletedProcess[str]]
 
@@ -105,6 +106,11 @@ def start_pod(shell: Shell, runtime: Runtime, release: str) -> Container:
     return container
 
 
+def copy_credentials(first: Container, directory: Path) -> None:
+    for name in ("authority.pem", "http.token", "metrics.token", "resp.password"):
+        (directory / name).write_text(first.exec("cat", f"/var/lib/lightcone/node/{name}").stdout)
+
+
 def test_two_releases_form_a_cluster(shell: Shell, runtime: Runtime, tmp_path: Path) -> None:
     install_first, create_secret, install_second = (block.rstrip() for block in blocks("containers.md", "helm"))
     for wrong, named in [("region=US_East", "region"), ("regoin=us-east", "regoin"), ("join=db1:8379", "join")]:
@@ -114,8 +120,7 @@ def test_two_releases_form_a_cluster(shell: Shell, runtime: Runtime, tmp_path: P
     runtime.resolve(["db1.example.org", "db2.example.org", "us-east", "eu-west"])
     must(shell, install_first)
     first = start_pod(shell, runtime, "us-east")
-    for name in ("authority.pem", "http.token", "metrics.token", "resp.password"):
-        (tmp_path / name).write_text(first.exec("cat", f"/var/lib/lightcone/node/{name}").stdout)
+    copy_credentials(first, tmp_path)
     must(shell, f"{create_secret} --from-literal=region.key={'ab' * 32}")
     # The pods share one network here, so the second needs other ports.
     ports = "--set ports.resp=6479 --set ports.link=7479 --set ports.http=8479"
@@ -132,6 +137,22 @@ def test_two_releases_form_a_cluster(shell: Shell, runtime: Runtime, tmp_path: P
     assert first.stop() == 0
     start_pod(shell, runtime, "us-east")
     assert tls_client(6379, tmp_path).get("greeting") == "hello"
+
+
+def test_the_examples_of_the_readme_run_on_three_releases(shell: Shell, runtime: Runtime, tmp_path: Path) -> None:
+    install_first, create_secret, install_second = (block.rstrip() for block in blocks("containers.md", "helm"))
+    install_third = install_second.replace("eu-west", "ap-northeast").replace("db2", "db3")
+    installs = {"us-east": install_first, "eu-west": install_second, "ap-northeast": install_third}
+    runtime.resolve(["db1.example.org", "db2.example.org", "db3.example.org", *installs])
+    nodes = []
+    for number, (region, install) in enumerate(installs.items()):
+        sql, resp, link, http = (port + 100 * number for port in (5432, 6379, 7379, 8379))
+        must(shell, f"{install} --set ports.sql={sql},ports.resp={resp},ports.link={link},ports.http={http}")
+        nodes.append(Node(start_pod(shell, runtime, region), sql, resp))
+        if number == 0:
+            copy_credentials(nodes[0].container, tmp_path)
+            must(shell, create_secret)
+    run_readme_examples(nodes, tmp_path)
 
 
 def spec_of(shell: Shell, name: str) -> Any:

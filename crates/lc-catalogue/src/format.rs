@@ -67,6 +67,7 @@ pub fn decode_answer(bytes: &[u8]) -> Result<Result<Answer, Refused>, Refused> {
 pub(crate) fn encode_snapshot(catalogue: &Catalogue) -> Vec<u8> {
     // The oldest format that can express the catalogue, so that members of earlier releases can read it.
     let version = match () {
+        () if catalogue.level() >= Level::SAFE_DEFAULTS => 16,
         () if catalogue.level() >= Level::LIFECYCLE => 14,
         () if catalogue.level() >= Level::CONSENSUS => 13,
         () if catalogue.level() >= Level::HANDOVER => 12,
@@ -109,7 +110,8 @@ const RECENT_COMMAND_BYTES_MAX: usize = 320 * 1024;
 /// 2: revoked invitations. 3: arriving regions. 4: preparations, and lost regions. 5: format levels. 6: zones, and the
 /// node of an arrival. 7: homes. 8: failover. 12: handovers, reports of primaries, and the `failback` dial.
 /// 13: consensus tables. 14: the changes of [`Level::LIFECYCLE`]. 15: new databases with settings.
-const COMMAND_VERSION: u8 = 15;
+/// 16: the changes of [`Level::SAFE_DEFAULTS`].
+const COMMAND_VERSION: u8 = 16;
 /// 2: results for revoked invitations and arrivals, and addresses in use. 3: results of preparations. 4: the format
 /// level. 5: zones. 6: failover. 7: steps of primaries.
 const ANSWER_VERSION: u8 = 7;
@@ -117,8 +119,8 @@ const ANSWER_VERSION: u8 = 7;
 /// never: no table excluded a region then. 3: tables have target placements. 4: a preparation is running. 5: the cluster has another level than
 /// the first. 6: nodes have zones, and some of a region's nodes have a table that arrives there. 7: tables have homes. 8: nodes that
 /// are primaries can be replaced. 12: handovers, temporary primaries and witnesses. 13: consensus tables.
-/// 14: the cluster has reached [`Level::LIFECYCLE`].
-const SNAPSHOT_VERSION: u8 = 14;
+/// 14: the cluster has reached [`Level::LIFECYCLE`]. 16: it has reached [`Level::SAFE_DEFAULTS`].
+const SNAPSHOT_VERSION: u8 = 16;
 
 #[cfg(test)]
 mod tests {

@@ -34,6 +34,8 @@ impl Level {
     pub const LIFECYCLE: Level = Level(14);
     /// The formats that were added after commit 76bd8ea. docs/formats/versions.md lists them.
     pub const APPLICATIONS: Level = Level(15);
+    /// The formats and rules that were added after commit f08ac418. docs/formats/versions.md lists them.
+    pub const SAFE_DEFAULTS: Level = Level(16);
     /// The highest level that this release reads, and the newest link version that it speaks.
-    pub const NEWEST: Level = Level::APPLICATIONS;
+    pub const NEWEST: Level = Level::SAFE_DEFAULTS;
 }

@@ -12,7 +12,7 @@ const ALL_WORDS_MAX: usize = 70_000;
 /// Readers look things up here, so these pages may be long.
 const REFERENCE: &str = "docs/reference";
 const MAY_NAME_RELEASES: &[&str] = &["CHANGELOG.md", "docs/operate/upgrade.md", "docs/formats"];
-const RELEASES: &[&str] = &["c1fe62a", "9eb22f9", "7458f05", "76bd8ea"];
+const RELEASES: &[&str] = &["c1fe62a", "9eb22f9", "7458f05", "76bd8ea", "f08ac41"];
 
 pub fn findings(pages: &BTreeMap<PathBuf, Page>) -> Vec<String> {
     let (mut findings, mut all_words) = (Vec::new(), 0);

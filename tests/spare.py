@@ -37,12 +37,14 @@ def is_free(port: int) -> bool:
 class Program:
     """A process with its output in a file; it ends with the `with` block."""
 
-    def __init__(self, log: Path, *command: str) -> None:
-        self.log, self.command = log, command
+    def __init__(self, log: Path, *command: str, environment: dict[str, str] | None = None) -> None:
+        self.log, self.command, self.environment = log, command, environment
 
     def __enter__(self) -> Self:
         with self.log.open("w") as output:
-            self.process = subprocess.Popen(self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=output)
+            self.process = subprocess.Popen(
+                self.command, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=self.environment
+            )
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:

@@ -188,7 +188,8 @@ def template(binary: str, home: Path, tables: list[list[str]]) -> None:
     bases = ["--control-port", str(ports[0]), "--resp-base", str(ports[1]), "--http-base", str(ports[4])]
     command = [binary, "dev", "--data", str(home), *bases, "--rtt-scale", str(RTT_SCALE)]
     log = home.with_suffix(".log")
-    with Program(log, *command) as dev:
+    # Earlier releases would refuse the flag, but ignore the variable.
+    with Program(log, *command, environment={**os.environ, "LIGHTCONE_DEV_KEYS": "active-active"}) as dev:
         if not dev.says("ready", TIMEOUT_S):
             raise RuntimeError(f"the world does not start: {log.read_text()}")
         for table in tables:

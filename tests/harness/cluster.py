@@ -28,7 +28,9 @@ class Cluster:
         nodes_per_region: int = 1,
         options: Sequence[str] = (),
         environment: Mapping[str, str] | None = None,
+        keys: str = "active-active",
     ) -> None:
+        """`keys="consistent"` gives the defaults that users get. Most suites test merging and local writes instead."""
         self.program, self.regions, self.base_port = program, list(regions), base_port
         self.data, self.log = directory / "cluster", directory / "dev.log"
         self.nodes = [f"{region}/{n + 1}" for region in regions for n in range(nodes_per_region)]
@@ -36,8 +38,9 @@ class Cluster:
         command += ["--data", str(self.data), "--control-port", str(base_port), *options]
         command += ["--resp-base", str(base_port + 1), "--http-base", str(base_port + 51)]
         self.command = command
-        # Earlier releases would refuse the flag, but ignore the variable.
-        self.environment = {**os.environ, "LIGHTCONE_DEV_SQL_BASE": str(base_port + 76), **(environment or {})}
+        # Earlier releases would refuse the flags, but ignore the variables.
+        variables = {"LIGHTCONE_DEV_SQL_BASE": str(base_port + 76), "LIGHTCONE_DEV_KEYS": keys}
+        self.environment = {**os.environ, **variables, **(environment or {})}
         self.start()
 
     def start(self) -> None:

@@ -13,7 +13,7 @@ mod watched;
 use crate::failure::{Failure, While};
 use crate::setup::debian;
 use crate::tally::Tally;
-use crate::world::{DEFAULT_REGIONS, World};
+use crate::world::{ACTIVE_ACTIVE, DEFAULT_REGIONS, World};
 use crate::{cargo, process, programs, workspace};
 use plan::{Part, Plan};
 use redis_trio::RedisTrio;
@@ -55,7 +55,7 @@ fn measure(plan: &Plan) -> Result<Vec<Row>, Failure> {
     }
     let dir = workspace::target().join("worlds/bench-redis");
     let redis = RedisTrio::start(&dir)?;
-    let world = World::start("bench", DEFAULT_REGIONS, &[])?;
+    let world = World::start("bench", DEFAULT_REGIONS, ACTIVE_ACTIVE)?;
     let mut rows = vec![idle_memory(&world, plan)?];
     for load in [plan.set_durable()].into_iter().chain(plan.of_applications()) {
         rows.push(side_by_side(&world, &redis, plan, &load)?.0);

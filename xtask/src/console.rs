@@ -7,7 +7,7 @@ use crate::failure::Failure;
 use crate::job::Job;
 use crate::setup::node;
 use crate::tally::{Tally, counted};
-use crate::world::{DEFAULT_REGIONS, World};
+use crate::world::{ACTIVE_ACTIVE, DEFAULT_REGIONS, World};
 use crate::{cargo, process, workspace};
 
 /// Rebuilds the files that the server embeds. With `--pictures` also the server, and the pictures of the documentation.
@@ -39,7 +39,7 @@ pub fn jobs() -> Result<Vec<Job>, Failure> {
 
 /// Plays the test program on a world of its own.
 fn in_browser(dir: &Path, arguments: &[PathBuf]) -> Result<Tally, Failure> {
-    let world = World::start("console", DEFAULT_REGIONS, &[])?;
+    let world = World::start("console", DEFAULT_REGIONS, ACTIVE_ACTIVE)?;
     let mut command = program("node", dir);
     counted(command.arg("tests/run.mjs").arg("--world").arg(world.description()?).args(arguments))
 }

@@ -14,6 +14,8 @@ use crate::{process, programs, workspace};
 
 /// Regions that `lightcone dev` starts when nobody chooses.
 pub const DEFAULT_REGIONS: &[&str] = &["us-east", "eu-west", "ap-northeast"];
+/// The options for a cluster in which every region executes the writes of keys.
+pub const ACTIVE_ACTIVE: &[&str] = &["--keys", "active-active"];
 
 /// The ports of clusters that xtask starts; `tests/README.md` lists the other ranges.
 const PORTS: Range<u16> = 17_100..18_000;

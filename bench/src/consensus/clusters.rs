@@ -79,7 +79,9 @@ impl Clusters {
     fn start_lightcone(&mut self, rtt: Duration) -> Result<(), Failure> {
         let (port, mut command) = (self.port, Command::new(&self.program));
         let ports = format!("--control-port {port} --resp-base {} --http-base {}", port + RESP, port + HTTP);
-        command.args(["dev", "--jitter-ms", "0", "--regions", &REGIONS.join(",")]).args(ports.split(' '));
+        command
+            .args(["dev", "--keys", "active-active", "--jitter-ms", "0", "--regions", &REGIONS.join(",")])
+            .args(ports.split(' '));
         self.spawn("lightcone", command.arg("--data").arg(self.data.path().join("lightcone")))?;
         retry(|| {
             let log = std::fs::read_to_string(self.data.path().join("lightcone.log"))?;

@@ -115,6 +115,10 @@ pub struct OptionalDials {
     /// `off`, `lru(512MiB)` or `lfu(512MiB)`: the size above which the least used keys are evicted.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cache: Option<String>,
+    /// `auto` or `manual`: whether the table has a home, and the strongest `ack` and `failover` that its placement allows,
+    /// as the cluster grows and shrinks. Auto for new tables; absent means manual.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub durability: Option<String>,
 }
 
 /// The guarantees and costs of a table's dials.

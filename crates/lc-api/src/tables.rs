@@ -83,6 +83,9 @@ pub struct Effects {
     /// Regions that are now deleting their copy.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub removes_copies_in: Option<Vec<String>>,
+    /// The guarantees of a single Redis that the table gives up by this request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub gives_up: Option<Vec<String>>,
     /// The temporary primaries that this change has ended.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub ended_temporary_primaries: Option<Vec<TemporaryPrimary>>,

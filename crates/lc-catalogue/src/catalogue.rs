@@ -7,6 +7,7 @@ pub(crate) mod databases;
 mod declarations;
 mod erasures;
 mod failovers;
+pub(crate) mod following;
 mod growth;
 mod handovers;
 mod hash_tags;
@@ -35,7 +36,7 @@ mod zones;
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Homes, Table, Tables, Topology};
+use lc_policy::{Homes, Keys, Table, Tables, Topology};
 use serde::{Deserialize, Serialize};
 
 use crate::{
@@ -120,6 +121,14 @@ pub struct Cluster {
     pub founded_ms: u64,
     /// Keys that sign session tokens.
     pub session_keys: SessionKeys,
+    /// The dials with which new key tables begin.
+    #[serde(default, skip_serializing_if = "is_consistent")]
+    pub keys: Keys,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
+fn is_consistent(keys: &Keys) -> bool {
+    *keys == Keys::Consistent
 }
 
 /// The result of a change, and whether the catalogue differs.
@@ -142,6 +151,7 @@ impl Catalogue {
         let premises = self.move_premises(&command.change)?;
         let Done { changed, outcome } = self.carry_out(command)?;
         if changed {
+            self.give_first_homes(command);
             self.follow_move(command, premises);
             self.version += 1;
             self.end_waits();
@@ -325,8 +335,8 @@ impl Catalogue {
 
     fn carry_out(&mut self, command: &Command) -> Result<Done, Refused> {
         match &command.change {
-            Change::Genesis { cluster, cluster_id, session_key, nodes } => {
-                self.begin(command, cluster, *cluster_id, session_key, nodes)
+            Change::Genesis { cluster, cluster_id, session_key, nodes, founding } => {
+                self.begin(command, cluster, *cluster_id, session_key, (nodes, *founding))
             }
             _ if self.cluster.is_none() => Err(Refused::NotFounded),
             Change::RegisterNode(claim) => self.register(command, claim),
@@ -382,7 +392,7 @@ impl Catalogue {
             Change::Growth(change) => self.change_growth(change, command.at_ms),
             Change::Traffic(change) => self.change_traffic(command, change),
             Change::SetJurisdictions { region, jurisdictions } => self.set_jurisdictions(region, jurisdictions),
-            Change::Level { level, nodes } => Ok(self.raise_level(*level, nodes)),
+            Change::Level { level, nodes } => Ok(self.raise_level(command, *level, nodes)),
         }
     }
 

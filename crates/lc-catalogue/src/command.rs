@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 
 use lc_core::{Level, NodeId};
 use lc_policy::{
-    Ack, Failback, Failover, Home, Merge, Policy, PolicyChange, PrimaryStep, ResidencyChange, Writers, parent_of,
+    Ack, Durability, Failback, Failover, Home, Merge, Policy, PolicyChange, PrimaryStep, ResidencyChange, Writers,
+    parent_of,
 };
 use serde::{Deserialize, Serialize};
 
@@ -37,6 +38,9 @@ pub enum Change {
         session_key: Secret,
         /// The first nodes.
         nodes: Vec<NodeClaim>,
+        /// Absent in the logs of clusters that began below level 16.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        founding: Option<crate::Founding>,
     },
     /// Registers a node with its identity and address, at each start.
     RegisterNode(NodeClaim),
@@ -306,6 +310,8 @@ impl Change {
             _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
         };
         match self {
+            Change::Genesis { founding: Some(_), .. } => Level::SAFE_DEFAULTS,
+            _ if self.names_durability() => Level::SAFE_DEFAULTS,
             Change::Restore(restore) if restore.origin.is_some() || restore.merged.is_some() => Level::LIFECYCLE,
             _ if self.concerns_residency() => Level::CONSENSUS,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
@@ -366,6 +372,18 @@ impl Change {
                 Level::FAILOVER
             }
             _ => Level::FIRST,
+        }
+    }
+
+    fn names_durability(&self) -> bool {
+        let follows = |policy: &Policy| policy.durability == Durability::Auto;
+        match self {
+            Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. } => {
+                follows(policy)
+            }
+            Change::AlterTable { alteration: Alteration::Change(change), .. } => change.durability.is_some(),
+            Change::Restore(restore) => restore.tables.iter().any(|table| follows(&table.policy)),
+            _ => false,
         }
     }
 }

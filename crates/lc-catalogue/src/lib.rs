@@ -38,6 +38,7 @@ mod traffic;
 pub use access::{Access, AccessChange, Audit};
 pub use answer::{Answer, Outcome};
 pub use catalogue::databases::check_sql_dials;
+pub use catalogue::following::Founding;
 pub use catalogue::parts::{BackupParts, SharedParts};
 pub use catalogue::restores::{Restore, RestoredTable};
 pub use catalogue::{Catalogue, Cluster};

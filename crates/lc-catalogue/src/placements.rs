@@ -69,12 +69,14 @@ impl Placed {
         Placed { policy, target }.settled(regions)
     }
 
-    /// The same with manual failover, if the cluster is too small for any other. A consensus table cannot have that.
+    /// The same in a smaller cluster. A table that follows its cluster gets lower dials, and any other gets manual failover
+    /// if there are too few nodes for another. A consensus table cannot have that.
     pub(crate) fn within(self, topology: &Topology) -> Placed {
-        if topology.allows_failover() || self.policy.consensus {
-            return self;
+        let mut policy = self.policy.fitted_to(topology);
+        if !topology.allows_failover() && !policy.consensus {
+            policy.failover = Failover::Manual;
         }
-        Placed { policy: Policy { failover: Failover::Manual, ..self.policy }, ..self }
+        Placed { policy, ..self }
     }
 
     /// Whether any region holds the table.
@@ -134,6 +136,15 @@ pub(crate) fn check_dropped(
             return Err(refused(table, why));
         }
     }
+    let lies = &default.policy.placement;
+    if holders(lies, regions) != holders(&old.policy.placement, regions) {
+        let here = &old.policy.placement;
+        let why = format!(
+            "it is stored in {here}, and its keys would return to table {heir:?}, which is stored in {lies}: give \
+            it placement={lies} first"
+        );
+        return Err(refused(table, why));
+    }
     if old.policy.writers != default.policy.writers {
         let (writers, now) = (&default.policy.writers, &old.policy.writers);
         let why = format!(
@@ -142,16 +153,7 @@ pub(crate) fn check_dropped(
         );
         return Err(refused(table, why));
     }
-    let lies = &default.policy.placement;
-    if holders(lies, regions) == holders(&old.policy.placement, regions) {
-        return Ok(());
-    }
-    let here = &old.policy.placement;
-    let why = format!(
-        "it is stored in {here}, and its keys would return to table {heir:?}, which is stored in {lies}: give \
-            it placement={lies} first"
-    );
-    Err(refused(table, why))
+    Ok(())
 }
 
 /// The refusal to remove the only region that has a table's records, before another one has them.

@@ -65,6 +65,7 @@ fn changes() -> Vec<Change> {
     };
     vec![
         Change::Genesis {
+            founding: None,
             cluster: "shop".to_owned(),
             cluster_id: ClusterId([9; 16]),
             session_key: Secret::new([1; 32]),

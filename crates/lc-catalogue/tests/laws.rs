@@ -141,6 +141,7 @@ fn genesis() -> impl Strategy<Value = Command> {
             zone: None,
         };
         let change = Change::Genesis {
+            founding: None,
             cluster: "shop".to_owned(),
             cluster_id: ClusterId([7; 16]),
             session_key: Secret::new([0; 32]),

@@ -72,7 +72,9 @@ mod tests {
         let nodes = vec![claim(1, "oslo"), claim(2, "kyiv"), claim(3, "rome")];
         let (cluster, cluster_id, session_key) = ("shop".to_owned(), ClusterId([9; 16]), Secret::new([1; 32]));
         let mut catalogue = Catalogue::default();
-        for (at_ms, change) in (0..).zip([Change::Genesis { cluster, cluster_id, session_key, nodes }, create, widen]) {
+        for (at_ms, change) in
+            (0..).zip([Change::Genesis { founding: None, cluster, cluster_id, session_key, nodes }, create, widen])
+        {
             catalogue.apply(&Command { at_ms, actor: "ann".to_owned(), change }).expect("right");
         }
         catalogue

@@ -7,6 +7,7 @@
 //! Start: [`Duty`], then readiness.rs.
 
 mod arrivals;
+mod durability;
 mod excuses;
 mod failover;
 mod handovers;
@@ -17,6 +18,10 @@ mod split;
 use std::time::Duration;
 
 pub use arrivals::Arrivals;
+pub use durability::{
+    Durabilities, NOTE_OF_SQL, Weakness, durability_dials, follows_removal, is_automatic, is_set_by_operator,
+    weaknesses,
+};
 pub use excuses::{Excuses, absent_nodes};
 pub use failover::Failovers;
 pub use handovers::Handovers;

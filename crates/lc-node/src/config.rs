@@ -86,6 +86,8 @@ pub struct Config {
     pub longitude: Option<f64>,
     /// The jurisdictions that the region belongs to, such as `eu`.
     pub jurisdictions: Vec<String>,
+    /// The dials of `default` and of new key tables, if this node founds a cluster.
+    pub key_tables: lc_policy::Keys,
     /// The zone this node stands in; empty: a zone of its own.
     pub zone: String,
     /// Whether this node belongs to an existing cluster; otherwise it founds one with its peers. With the file [`BEGINS_CLUSTER`](crate::BEGINS_CLUSTER) in

@@ -355,6 +355,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     task::spawn(bootstrap::take_part(node.clone()));
     crate::duties::start(node, Box::new(lc_duty::Arrivals));
     crate::duties::start(node, Box::new(lc_duty::Readiness));
+    crate::duties::start(node, Box::new(lc_duty::Durabilities::default()));
     crate::duties::start(node, Box::new(lc_duty::Failovers));
     crate::duties::start(node, Box::new(lc_duty::Handovers::default()));
     crate::duties::start(node, Box::new(lc_duty::Excuses::default()));

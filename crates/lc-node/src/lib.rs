@@ -32,7 +32,6 @@ mod task;
 mod test_hooks;
 mod watchdog;
 
-pub use admin::raised_dials::{durability_dials, is_automatic, is_set_by_operator};
 pub use blocking::{run_blocking, spawn_mostly_blocking};
 pub use config::{Config, LinkConfig, Peer, Queues, RemoteConfig};
 pub use control_plane::BEGINS_CLUSTER;
@@ -60,6 +59,6 @@ pub use shards::{
     AdminHandler, AdminRequest, AdminResponse, Shard, ShardConfig, ShardProblem, SlotRange, SlotSet, erasure_obstacle,
     execute_relayed, growth, lasting_map_flaw,
 };
-pub use sql::{NOTE_OF_SQL, SqlNode};
+pub use sql::SqlNode;
 pub use storage::archive;
 pub use storage::bucket::BucketStatus;

@@ -7,10 +7,7 @@ use lc_catalogue::{Catalogue, Change};
 use lc_core::{Dot, Level, NodeId};
 use lc_db::{Caller, Ownership, Principal};
 use lc_member::{Label, Outgoing};
-use lc_policy::{
-    Ack, Home, Policy, PolicyChange, Primary, REGIONS_FOR_FAILOVER, Read, SqlKey, Writers, sql_partition,
-    sql_partition_table,
-};
+use lc_policy::{Home, Policy, Primary, SqlKey, sql_partition, sql_partition_table};
 use tokio::sync::watch;
 
 use crate::Node;
@@ -28,15 +25,7 @@ pub(crate) type Receiver = OnceLock<Box<dyn Fn(u16, Bytes) + Send + Sync>>;
 #[derive(Clone)]
 pub struct SqlNode(pub Arc<Node>);
 
-/// Begins the note of a change of dials that no operator has asked for with `table alter`.
-pub const NOTE_OF_SQL: &str = "SQL, by ";
-
 impl SqlNode {
-    /// Performs a duty until the node stops.
-    pub fn start_duty(&self, duty: Box<dyn lc_duty::Duty>) {
-        crate::duties::start(&self.0, duty);
-    }
-
     /// Fails if this node cannot serve SQL. A cluster that has just started gets a moment. Safe to cancel.
     pub async fn check_offered(&self) -> Result<(), Refusal> {
         let (kind, why) = if self.is_removed() {
@@ -82,16 +71,8 @@ impl SqlNode {
 
     /// The dials of a database that is created here. Failover is automatic only where it loses no commit.
     pub fn new_policy(&self) -> Policy {
-        let writers = Some(Writers::Home(Home::Region(self.0.config.region.clone())));
-        let (regions, read) = (self.0.region_count(), Some(Read::Strong));
-        let dials =
-            PolicyChange { writers, read, consensus: regions >= REGIONS_FOR_FAILOVER, ..PolicyChange::default() };
-        let policy = dials.apply(&Policy { ack_timeout_ms: ACK_TIMEOUT_MS, ..Policy::default() });
-        let policy = Policy { failback: lc_policy::Failback::Auto, ..policy };
-        match regions == 1 && self.0.zone_count() >= 3 {
-            true => Policy { ack: Ack::Zones(2), ..policy }.with_auto_failover(&self.catalogue().topology()),
-            false => policy,
-        }
+        let policy = Policy { ack_timeout_ms: ACK_TIMEOUT_MS, ..Policy::default() };
+        policy.with_primary(Home::Region(self.0.config.region.clone())).strongest(&self.catalogue().topology())
     }
 
     /// The node that is a database's main primary, if it has one now.

@@ -14,7 +14,6 @@ mod channel;
 mod databases;
 mod deletion;
 mod driver;
-mod durability;
 mod feed;
 mod hashes;
 mod index_repair;
@@ -37,7 +36,6 @@ mod storage;
 mod temporary_files;
 mod threads;
 
-pub use durability::Weakness;
 pub use listener::Listener;
 pub use problems::DatabaseHealth;
 pub use restore::{Archive, Archived, leave_out_erased_rows};

@@ -157,12 +157,7 @@ fn moved_to(home: &str) -> PolicyChange {
 }
 
 /// A commit waits for a second node if there is one, because other partitions rely on it after a failover.
-pub(crate) fn durability(
-    partition: Partition,
-    plan: &PartitionPlan,
-    old: &Policy,
-    topology: &Topology,
-) -> PolicyChange {
+fn durability(partition: Partition, plan: &PartitionPlan, old: &Policy, topology: &Topology) -> PolicyChange {
     let has_zones = topology.region(&plan.home).is_some_and(|home| home.zone_count() > 1);
     let (consensus, ack) = match (plan.survives, plan.regions.as_ref().map_or(topology.regions.len(), Vec::len)) {
         _ if partition == Partition::GLOBAL && topology.regions.len() >= REGIONS_FOR_FAILOVER => (true, Ack::Leases),

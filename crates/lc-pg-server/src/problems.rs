@@ -11,7 +11,6 @@ use lc_sql_types::SqlState;
 use parking_lot::Mutex;
 
 use crate::SqlServer;
-use crate::durability::{self, Weakness};
 use crate::sessions::Identity;
 
 /// Further lines of a second are only counted.
@@ -44,7 +43,7 @@ pub struct DatabaseHealth {
     /// violated constraints do not count.
     pub failures: u64,
     /// A partition that survives less than the cluster allows.
-    pub weakness: Option<Weakness>,
+    pub weakness: Option<lc_duty::Weakness>,
 }
 
 fn in_minute((minute, [before, during]): (u64, [u64; 2]), now: u64) -> [u64; 2] {
@@ -117,7 +116,7 @@ impl SqlServer {
             all.entry(database.clone()).or_default().failures =
                 in_minute(*failures, minute).into_iter().max().unwrap_or(0);
         }
-        for (database, weakness) in durability::weaknesses(self) {
+        for (database, weakness) in lc_duty::weaknesses(&self.node.catalogue()) {
             all.entry(database).or_default().weakness = Some(weakness);
         }
         all

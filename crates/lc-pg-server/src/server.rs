@@ -14,7 +14,6 @@ use tokio::runtime::Handle;
 
 use crate::channel::Channels;
 use crate::deletion::Deletion;
-use crate::durability::Durability;
 use crate::index_repair::IndexRepair;
 use crate::maintenance::Maintenance;
 use crate::monitor::Statistics;
@@ -130,7 +129,6 @@ impl SqlServer {
             }
         });
         lc_node::changes::decode_sql_with(&server.node.0, crate::feed::decode_tables);
-        server.node.start_duty(Box::new(Durability::default()));
         tokio::spawn(server.clone().supervise());
         server
     }

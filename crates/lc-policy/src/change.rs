@@ -10,8 +10,8 @@ use toml::Spanned;
 
 use crate::given::Given;
 use crate::{
-    Ack, Cache, Dial, Drain, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome, ResidencyChange,
-    Writers, hash_tags, merge_text,
+    Ack, Cache, Dial, Drain, Durability, Error, Failback, Failover, Home, Placement, Policy, Read, Rehome,
+    ResidencyChange, Writers, hash_tags, merge_text,
 };
 
 /// The dials to turn; `None` leaves one as it is. As JSON or TOML: an object of the dials that it names.
@@ -49,6 +49,8 @@ pub struct PolicyChange {
     pub residency: ResidencyChange,
     /// The size above which the least used keys are evicted.
     pub cache: Option<Cache>,
+    /// Whether `writers`, `ack` and `failover` follow the cluster.
+    pub durability: Option<Durability>,
 }
 
 impl PolicyChange {
@@ -102,7 +104,11 @@ impl PolicyChange {
             Some(_) if self.keeps_home_of(to) => (to.writers.clone(), self.consensus),
             Some(home) => (home.clone(), self.consensus || to.consensus),
         };
-        let to = &if consensus && !to.consensus { to.with_consensus_defaults() } else { to.clone() };
+        let to = &match () {
+            () if consensus && !to.consensus => to.with_consensus_defaults(),
+            () if self.writers == Some(Writers::Any) && to.durability == Durability::Auto => to.without_following(),
+            () => to.clone(),
+        };
         // Without a home there is none to be lost.
         let has_home = matches!(writers, Writers::Home(_));
         let kept = || if has_home { to.failover.clone() } else { Failover::Manual };
@@ -113,6 +119,7 @@ impl PolicyChange {
             failback: self.failback.unwrap_or(if has_home { to.failback } else { Failback::Manual }),
             hash_tags: self.hash_tags.unwrap_or(to.hash_tags),
             cache: self.cache.unwrap_or(to.cache),
+            durability: self.durability.unwrap_or(to.durability),
             residency: self.residency.apply(&to.residency),
             writers,
             consensus,
@@ -125,6 +132,21 @@ impl PolicyChange {
             ack_timeout_ms: self.ack_timeout_ms.unwrap_or(to.ack_timeout_ms),
             wait_ms: self.wait_ms.unwrap_or(to.wait_ms),
         }
+    }
+
+    /// The change of single dials that leads from `old` to `new`. `None` if it would have to name the home, which ends a
+    /// failover, and so needs every region.
+    pub fn between(old: &Policy, new: &Policy) -> Option<PolicyChange> {
+        let mut change = PolicyChange::default();
+        for dial in old.differences(new).into_iter().filter(|dial| *dial != Dial::Writers) {
+            change.set(dial, &new.setting(dial)).ok()?;
+        }
+        if old.consensus != new.consensus {
+            (change.writers, change.consensus) = (Some(Writers::Home(Home::Unsaid)), new.consensus);
+            // A new consensus table would otherwise get strong reads.
+            change.read = Some(new.read);
+        }
+        (change.apply(old) == *new).then_some(change)
     }
 
     /// Whether the change only switches between `home` and `consensus`, so that the table keeps its home.
@@ -165,6 +187,7 @@ impl PolicyChange {
             Dial::HashTags => self.hash_tags.is_some(),
             Dial::Rehome => self.rehome.is_some(),
             Dial::Cache => self.cache.is_some(),
+            Dial::Durability => self.durability.is_some(),
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.names(dial)
             }
@@ -200,6 +223,7 @@ impl PolicyChange {
             Dial::Failback => self.failback = Some(given.text(dial)?.parse()?),
             Dial::Rehome => self.rehome = Some(given.text(dial)?.parse()?),
             Dial::Cache => self.cache = Some(given.text(dial)?.parse()?),
+            Dial::Durability => self.durability = Some(given.text(dial)?.parse()?),
             Dial::HashTags => self.hash_tags = Some(hash_tags::parse(given.text(dial)?)?),
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.give(dial, given)?
@@ -258,6 +282,7 @@ pub(crate) fn bounds(dial: Dial) -> (u64, u64) {
         | Dial::Failback
         | Dial::Rehome
         | Dial::Cache
+        | Dial::Durability
         | Dial::HashTags
         | Dial::Within
         | Dial::Partitioned

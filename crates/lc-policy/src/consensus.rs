@@ -25,12 +25,17 @@ impl Policy {
         if !self.consensus || self.writers != Writers::Home(Home::Unsaid) {
             return self;
         }
-        let km = |region: &Region| topology.region(asked).and_then(|asked| asked.distance_km(region));
-        let rank = |region: &&Region| (region.name != asked, km(region).map_or(u64::MAX, |km| km as u64));
-        match self.regions(topology).into_iter().min_by_key(rank) {
-            Some(home) => Policy { writers: Writers::Home(Home::Region(home.name.clone())), ..self },
+        match self.nearest_region(topology, asked) {
+            Some(home) => Policy { writers: Writers::Home(Home::Region(home.to_owned())), ..self },
             None => self,
         }
+    }
+
+    /// The region of the placement that is nearest to `asked`.
+    pub(crate) fn nearest_region<'a>(&self, topology: &'a Topology, asked: &str) -> Option<&'a str> {
+        let km = |region: &Region| topology.region(asked).and_then(|asked| asked.distance_km(region));
+        let rank = |region: &&Region| (region.name != asked, km(region).map_or(u64::MAX, |km| km as u64));
+        self.regions(topology).into_iter().min_by_key(rank).map(|region| region.name.as_str())
     }
 }
 
@@ -44,7 +49,7 @@ impl Tables {
 }
 
 /// `regions(n)` is not enough, because it stops being a majority when regions join.
-fn is_enough(ack: Ack) -> bool {
+pub(crate) fn is_enough(ack: Ack) -> bool {
     matches!(ack, Ack::Majority | Ack::All | Ack::Leases)
 }
 

@@ -167,6 +167,7 @@ fn a_bound_is_in_range(policy: &Policy, _: &Topology) -> Option<Problem> {
         | Dial::Failback
         | Dial::Rehome
         | Dial::Cache
+        | Dial::Durability
         | Dial::HashTags
         | Dial::Within
         | Dial::Partitioned

@@ -50,11 +50,13 @@ pub enum Dial {
     KeyNames,
     /// The size above which the least used keys are evicted.
     Cache,
+    /// Whether `writers`, `ack` and `failover` follow the cluster.
+    Durability,
 }
 
 impl Dial {
     /// The five dials, then what goes with them.
-    pub const ALL: [Dial; 19] = [
+    pub const ALL: [Dial; 20] = [
         Dial::Writers,
         Dial::Ack,
         Dial::Merge,
@@ -74,6 +76,7 @@ impl Dial {
         Dial::Outside,
         Dial::KeyNames,
         Dial::Cache,
+        Dial::Durability,
     ];
 
     /// The name as it is written in a policy.
@@ -98,6 +101,7 @@ impl Dial {
             Dial::Outside => "outside",
             Dial::KeyNames => "key_names",
             Dial::Cache => "cache",
+            Dial::Durability => "durability",
         }
     }
 
@@ -149,7 +153,7 @@ mod tests {
             error,
             "unknown dial 'wirters'; did you mean 'writers'? dials: writers, ack, merge, placement, read, \
              ledger_bytes_max, ledger_age_max_s, ack_timeout_ms, wait_ms, failover, failback, hash_tags, rehome, \
-             within, partitioned, global_fields, outside, key_names, cache"
+             within, partitioned, global_fields, outside, key_names, cache, durability"
         );
         let error = "shards".parse::<Dial>().expect_err("unknown").to_string();
         assert!(error.starts_with("unknown dial 'shards'; dials: writers, "), "{error}");

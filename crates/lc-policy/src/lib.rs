@@ -14,6 +14,7 @@ mod consensus;
 mod contradiction;
 mod dial;
 mod drain;
+mod durability;
 mod erasures;
 mod error;
 mod explanation;
@@ -41,6 +42,7 @@ mod shards;
 mod slot_moves;
 mod splits;
 mod sql;
+mod strongest;
 mod suggestion;
 mod tables;
 mod text;
@@ -55,6 +57,7 @@ pub use client_keys::{client_key, stored_key};
 pub use contradiction::REGIONS_FOR_FAILOVER;
 pub use dial::Dial;
 pub use drain::Drain;
+pub use durability::{Durability, Keys, Site};
 pub use erasures::{ERASURE_INDEX_KEY, GLOBAL_ERASURE_LIST, erasure_list_key, record_key};
 pub use error::Error;
 pub use explanation::{Exclusion, Explanation, Latency, Measured, explain, explain_towards};
@@ -82,7 +85,8 @@ pub use slot_moves::{
     DepartedDatabase, LastEntries, MoveNews, MoveOutcome, MovePhase, MoveReport, MoveStep, SlotMove, SlotMoves,
 };
 pub use splits::{Departure, SlotChange, SplitPause, Splits};
-pub use sql::{SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
+pub use sql::{SQL_GLOBAL_PARTITION, SqlKey, sql_database, sql_partition, sql_partition_table, sql_table};
+pub use strongest::Strength;
 pub use suggestion::suggestion;
 pub use tables::{
     DEFAULT_TABLE, NoHome, Preparing, Primary, Table, Tables, id_of_mark, mark_of, mark_of_question, stranded_key,

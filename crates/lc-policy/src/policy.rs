@@ -7,8 +7,8 @@ use serde::ser::SerializeMap;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use crate::{
-    Ack, Cache, Dial, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read, Region, Rehome,
-    Residency, Topology, Writers, hash_tags, merge_text,
+    Ack, Cache, Dial, Durability, Error, Failback, Failover, Placement, PolicyChange, REGIONS_FOR_FAILOVER, Read,
+    Region, Rehome, Residency, Topology, Writers, hash_tags, merge_text,
 };
 
 /// One setting of each dial, and limits for the data kept beside the records.
@@ -46,8 +46,12 @@ pub struct Policy {
     pub residency: Residency,
     /// The size above which the least used keys are evicted.
     pub cache: Cache,
+    /// Whether `writers`, `ack` and `failover` follow the cluster.
+    pub durability: Durability,
 }
 
+/// The meaning of a stored policy that leaves dials out, so it must not change. New tables get
+/// [other dials](PolicyChange::apply_following).
 impl Default for Policy {
     fn default() -> Policy {
         Policy {
@@ -67,6 +71,7 @@ impl Default for Policy {
             rehome: Rehome::default(),
             residency: Residency::default(),
             cache: Cache::Off,
+            durability: Durability::Manual,
         }
     }
 }
@@ -113,6 +118,7 @@ impl Policy {
             Dial::Failback => self.failback.to_string(),
             Dial::Rehome => self.rehome.to_string(),
             Dial::Cache => self.cache.to_string(),
+            Dial::Durability => self.durability.to_string(),
             Dial::HashTags => hash_tags::print(self.hash_tags).to_owned(),
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.setting(dial)
@@ -128,6 +134,7 @@ impl Policy {
             Dial::HashTags => self.hash_tags,
             Dial::Rehome => self.rehome != Rehome::Manual,
             Dial::Cache => self.cache != Cache::Off,
+            Dial::Durability => self.durability != Durability::Manual,
             Dial::Within | Dial::Partitioned | Dial::GlobalFields | Dial::Outside | Dial::KeyNames => {
                 self.residency.setting(dial) != Residency::default().setting(dial)
             }
@@ -202,6 +209,7 @@ impl Policy {
             | Dial::Failback
             | Dial::Rehome
             | Dial::Cache
+            | Dial::Durability
             | Dial::HashTags
             | Dial::Within
             | Dial::Partitioned

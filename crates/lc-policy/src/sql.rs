@@ -1,6 +1,9 @@
 //! The tables and keys of SQL databases. Database `shop` is the table `sql@shop`, a name that no other table can have.
 
-use crate::{Cache, Dial, Home, Merge, Placement, Policy, Read, Rehome, Writers};
+use crate::{Cache, Dial, Durability, Home, Merge, Placement, Policy, Read, Rehome, Writers};
+
+/// The number of the partition that stores a database's `GLOBAL` tables.
+pub const SQL_GLOBAL_PARTITION: u8 = 1;
 
 /// The name of a database's table.
 pub fn sql_table(database: &str) -> String {
@@ -81,6 +84,7 @@ impl Policy {
             (Dial::Rehome, self.rehome == Rehome::Manual),
             (Dial::HashTags, !self.hash_tags),
             (Dial::Cache, self.cache == Cache::Off),
+            (Dial::Durability, self.durability == Durability::Manual),
             (Dial::Partitioned, !self.residency.is_partitioned),
             (Dial::GlobalFields, self.residency.global_fields.is_empty()),
         ];

@@ -193,6 +193,10 @@ pub struct DevOptions {
     /// The dev cluster's control port, which `lightcone fault` connects to.
     #[arg(long, value_name = "PORT", default_value_t = CONTROL_PORT)]
     pub control_port: u16,
+    /// The dials of the table `default` and of new key tables in a new cluster: consistent, as in one Redis, or
+    /// active-active, with which every region executes writes, so that locks and queues do not work.
+    #[arg(long, value_name = "KIND", env = "LIGHTCONE_DEV_KEYS", default_value_t)]
+    pub keys: lc_policy::Keys,
     /// Multiplier for the measured round-trip times between regions. 0 disables the emulated latency.
     #[arg(long, value_name = "FACTOR", default_value_t = 1.0)]
     pub rtt_scale: f64,

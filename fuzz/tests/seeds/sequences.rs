@@ -83,6 +83,7 @@ fn claim(node: u16, region: &str) -> NodeClaim {
 
 fn genesis() -> Change {
     Change::Genesis {
+        founding: None,
         cluster: "shop".to_owned(),
         cluster_id: ClusterId([7; 16]),
         session_key: Secret::new([8; 32]),

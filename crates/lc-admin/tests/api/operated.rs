@@ -107,6 +107,7 @@ fn config(directory: &Path) -> Config {
         latitude: None,
         longitude: None,
         jurisdictions: Vec::new(),
+        key_tables: lc_policy::Keys::ActiveActive,
         zone: String::new(),
         joined: false,
         only_copy: false,

@@ -1,6 +1,7 @@
 //! Declaring, altering and dropping tables, and their kept versions.
 
-use lc_policy::{DEFAULT_TABLE, Drain, Placement, Policy, Topology};
+use lc_core::Level;
+use lc_policy::{DEFAULT_TABLE, Drain, Placement, Policy, Topology, Writers};
 
 use super::{Catalogue, Done, databases};
 use crate::placements::{Placed, check_dropped};
@@ -97,6 +98,7 @@ impl Catalogue {
         let new = self.created(name, policy);
         self.check_not_widened(name, &self.enclosing(name).1.policy.placement, &new)?;
         self.check_homes(name, &new.policy)?;
+        self.check_following(name, &new.policy)?;
         new.check(name, &self.placeless())?;
         self.check_residency(name, &new)?;
         self.record(command, name, Some(new), note)?;
@@ -127,6 +129,7 @@ impl Catalogue {
             return Err(Refused::NeedsCollapse { table: name.to_owned(), from: drain.from, to: drain.to });
         }
         self.check_homes(name, &new.policy)?;
+        self.check_following(name, &new.policy)?;
         new.check(name, &self.placeless())?;
         self.check_residency(name, &new)?;
         self.record(command, name, Some(new), terms.note)?;
@@ -150,8 +153,36 @@ impl Catalogue {
         self.check_not_widened(name, &placed.policy.placement, &self.enclosing(name).1)?;
         check_dropped(name, self.enclosing(name), &placed, &self.regions)?;
         let outcome = Outcome::Dropped { table: name.to_owned(), version: table.version() + 1 };
+        let keeps_floor = self.level() >= Level::SAFE_DEFAULTS;
+        if keeps_floor {
+            self.check_same_primaries(name)?;
+        }
         self.record(command, name, None, terms.note)?;
+        if keeps_floor {
+            self.bequeath_floor(name);
+        }
         Ok(Done::changed(outcome))
+    }
+
+    /// The change that gives a table the home of the table that gets its keys, if only that is missing for a drop. There
+    /// is none for a heir with `writers=any`, because the keys would silently lose their guarantees.
+    pub fn move_before_drop(&self, name: &str) -> Option<Change> {
+        let (table, old) = self.declared_table(name).ok().filter(|_| name != DEFAULT_TABLE)?;
+        let heir = self.enclosing(name).1.policy;
+        if heir.writers == Writers::Any || heir.writers == old.policy.writers {
+            return None;
+        }
+        let Policy { merge, placement, hash_tags, cache, residency, .. } = old.policy;
+        let alteration = Alteration::Replace(Policy { merge, placement, hash_tags, cache, residency, ..heir });
+        let (name, note) = (name.to_owned(), "to be dropped".to_owned());
+        let drop = Change::DropTable { name: name.clone(), expect_version: None, note: String::new() };
+        let moved =
+            Change::AlterTable { name, alteration, expect_version: Some(table.version()), collapse: false, note };
+        let mut after = self.clone();
+        let mut succeeds = |change: &Change| {
+            after.carry_out(&Command { at_ms: 0, actor: String::new(), change: change.clone() }).is_ok()
+        };
+        (succeeds(&moved) && succeeds(&drop)).then_some(moved)
     }
 
     /// Records a table's new version. Old versions are dropped to free space; the dials in force never are.
@@ -163,17 +194,22 @@ impl Catalogue {
         note: &str,
     ) -> Result<(), Refused> {
         names::check_text("note", note, limits::NOTE_BYTES_MAX)?;
+        if placed.is_some() {
+            self.check_capacity(name, self.next_version(command, name, placed.clone(), note).bytes())?;
+        }
+        self.push_version(command, name, placed, note);
+        Ok(())
+    }
+
+    fn next_version(&self, command: &Command, name: &str, placed: Option<Placed>, note: &str) -> Version {
         let catalogue_version = self.version + 1;
         let before = self.history(name);
         // Only a restore drops a table that is not placed like its enclosing table yet.
         let enclosing =
             (placed.is_none() && matches!(command.change, Change::Restore(_))).then(|| self.enclosing(name).1);
         let placement_version = placement_version(before, placed.as_ref().or(enclosing.as_ref()), catalogue_version);
-        let has_tags = |policy: Option<&Policy>| policy.is_some_and(|policy| policy.hash_tags);
-        let gains_tags =
-            has_tags(placed.as_ref().map(|placed| &placed.policy)) && !has_tags(before.and_then(TableHistory::policy));
         let (policy, target) = placed.map(|placed| (placed.policy, placed.target)).unzip();
-        let version = Version {
+        Version {
             version: before.map_or(self.forgotten_version, TableHistory::version) + 1,
             catalogue_version,
             placement_version,
@@ -182,18 +218,22 @@ impl Catalogue {
             at_ms: command.at_ms,
             actor: command.actor.clone(),
             note: note.to_owned(),
-        };
-        if placement_version == catalogue_version || version.policy.is_none() {
+        }
+    }
+
+    /// Like [`Catalogue::record`], for a change that the catalogue makes by itself, and that no limit may refuse.
+    pub(super) fn push_version(&mut self, command: &Command, name: &str, placed: Option<Placed>, note: &str) {
+        let version = self.next_version(command, name, placed, note);
+        let has_tags = |policy: Option<&Policy>| policy.is_some_and(|policy| policy.hash_tags);
+        let gains_tags =
+            has_tags(version.policy.as_ref()) && !has_tags(self.history(name).and_then(TableHistory::policy));
+        if version.placement_version == version.catalogue_version || version.policy.is_none() {
             self.forget_preparation_of(name);
         }
         if !version.policy.as_ref().is_some_and(|policy| policy.consensus) {
             self.primaries.before_consensus.remove(name);
         }
-        let bytes = version.bytes();
-        if version.policy.is_some() {
-            self.check_capacity(name, bytes)?;
-        }
-        self.versions_bytes += bytes;
+        self.versions_bytes += version.bytes();
         match self.tables.get_mut(name) {
             Some(table) => table.push(version),
             None => {
@@ -210,7 +250,6 @@ impl Catalogue {
             self.exempt_tagged_keys_from_discards(name);
         }
         self.forget_arrivals();
-        Ok(())
     }
 
     pub(super) fn default_placed(&self) -> Placed {

@@ -7,7 +7,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
-use lc_policy::{Failback, Handover, Home, Homes, Moving, Placement, Policy, Read, RemoteCutoff, Witnesses, Writers};
+use lc_policy::{
+    Durability, Failback, Handover, Home, Homes, Moving, Placement, Policy, Read, RemoteCutoff, Witnesses, Writers,
+};
 use serde::{Deserialize, Serialize};
 
 use super::Catalogue;
@@ -162,8 +164,13 @@ impl Catalogue {
         let moves_tagged_keys = self.tagged_by(change).is_some() && self.default_placed().policy.writers != before;
         let gains_consensus = placed.policy.consensus && !self.is_consensus(&name);
         let drains = self.drained_by(change).is_some();
-        (before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys || gains_consensus || drains)
-            .then_some(placed.policy.writers)
+        // The enclosing table may have a temporary primary, and the new table needs a floor of its own.
+        let leaves_primary = self.level() >= Level::SAFE_DEFAULTS
+            && before != Writers::Any
+            && self.history(&name).is_none_or(|table| table.policy().is_none());
+        let is_other =
+            before != placed.policy.writers || self.gives_back(change) || moves_tagged_keys || leaves_primary;
+        (is_other || gains_consensus || drains).then_some(placed.policy.writers)
     }
 
     /// Whether the table has `writers=consensus`. It gets that only through a preparation, so that the catalogue knows
@@ -186,6 +193,7 @@ impl Catalogue {
     pub(super) fn check_homes(&self, table: &str, policy: &Policy) -> Result<(), Refused> {
         let needs_lease = policy.failover.is_auto() || policy.read == Read::Strong;
         let (level, dial) = match &policy.writers {
+            _ if policy.durability == Durability::Auto => (Level::SAFE_DEFAULTS, "durability=auto".to_owned()),
             _ if policy.consensus => (Level::CONSENSUS, "writers=consensus".to_owned()),
             _ if policy.rehome.window().is_some() => (Level::CONSENSUS, format!("rehome={}", policy.rehome)),
             _ if policy.cache.bytes_max().is_some() => (Level::CONSENSUS, format!("cache={}", policy.cache)),
@@ -227,6 +235,35 @@ impl Catalogue {
             heirs.retain(|gone, _| matches!(writers, Writers::Home(Home::Segment(_))) && !regions.contains_key(gone));
         }
         self.primaries.heirs.retain(|_, heirs| !heirs.is_empty());
+    }
+
+    /// Refuses to drop a table while its keys would get another primary by that.
+    pub(super) fn check_same_primaries(&self, table: &str) -> Result<(), Refused> {
+        let (heir, Primaries { seats, moving, handovers, .. }) = (self.enclosing(table).0, &self.primaries);
+        let is_moving = |name: &str| {
+            moving.contains_key(name) || handovers.values().flat_map(|it| &it.moves).any(|step| step.table == name)
+        };
+        if seats.get(table) == seats.get(heir) && !is_moving(table) && !is_moving(heir) {
+            return Ok(());
+        }
+        let why = format!(
+            "its keys would return to table {heir:?}, which has another primary at the moment; retry after the \
+                failback, or run `lightcone home move` for both tables"
+        );
+        Err(Refused::Policy { table: table.to_owned(), why, not_yet: false })
+    }
+
+    /// Makes the table that gets a dropped table's keys wait for the writes of their earlier primaries.
+    pub(super) fn bequeath_floor(&mut self, dropped: &str) {
+        let (heir, entries) = (self.enclosing(dropped).0.to_owned(), self.primaries.floors.get(dropped).cloned());
+        for (replica, seq) in entries.into_iter().flatten() {
+            let floor = self.primaries.floors.entry(heir.clone()).or_default();
+            match floor.iter_mut().find(|(other, _)| *other == replica) {
+                Some((_, last)) => *last = seq.max(*last),
+                None => floor.push((replica, seq)),
+            }
+        }
+        self.set_floor(dropped, Vec::new());
     }
 
     /// The regions that can replace a home which leaves the cluster, best first: those whose primary can write.

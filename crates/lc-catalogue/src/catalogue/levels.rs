@@ -3,14 +3,17 @@
 use lc_core::{Level, NodeId};
 
 use super::{Catalogue, Done};
-use crate::{Outcome, Refused};
+use crate::{Command, Outcome, Refused};
 
 impl Catalogue {
     /// Raises the level if `nodes`, which the proposer knows to read it, include all active nodes: a node that was added meanwhile may not read it.
-    pub(super) fn raise_level(&mut self, level: u32, nodes: &[NodeId]) -> Done {
+    pub(super) fn raise_level(&mut self, command: &Command, level: u32, nodes: &[NodeId]) -> Done {
         let all_read_it = self.storing_nodes().all(|node| nodes.contains(&node.id));
         let rises = Level(level) > self.level() && all_read_it;
         if rises {
+            if self.level() < Level::SAFE_DEFAULTS && Level(level) >= Level::SAFE_DEFAULTS {
+                self.follow_after_upgrade(command);
+            }
             self.level = level;
         }
         Done { changed: rises, outcome: Outcome::Level { level: self.level().0 } }

@@ -8,8 +8,8 @@ use lc_policy::{DEFAULT_TABLE, Policy, Topology, Writers};
 use super::{Catalogue, Cluster, Done};
 use crate::placements::{Placed, Regions, refuse_last};
 use crate::{
-    ClusterId, Command, Coordinates, Node, NodeClaim, NodeState, Outcome, Refused, Region, Secret, SessionKeys, dials,
-    limits, names,
+    ClusterId, Command, Coordinates, Founding, Node, NodeClaim, NodeState, Outcome, Refused, Region, Secret,
+    SessionKeys, dials, limits, names,
 };
 
 impl Catalogue {
@@ -32,7 +32,7 @@ impl Catalogue {
         name: &str,
         id: ClusterId,
         session_key: &Secret,
-        claims: &[NodeClaim],
+        (claims, founding): (&[NodeClaim], Option<Founding>),
     ) -> Result<Done, Refused> {
         if let Some(cluster) = &self.cluster {
             let same = cluster.id == id && cluster.name == name;
@@ -47,7 +47,9 @@ impl Catalogue {
             return Err(Refused::bounds("first nodes", 0, "a cluster needs at least one"));
         }
         let mut begun = Catalogue::default();
-        if claims.iter().any(|claim| claim.node.0 > NodeId::SHORT_MAX) {
+        if founding.is_some() {
+            begun.level = Level::SAFE_DEFAULTS.0;
+        } else if claims.iter().any(|claim| claim.node.0 > NodeId::SHORT_MAX) {
             // Releases below this level refuse a configuration with such an id, so none of them is among the founders.
             begun.level = Level::CONSENSUS.0;
         }
@@ -60,8 +62,10 @@ impl Catalogue {
             begun.admit(command.at_ms, claim);
         }
         let session_keys = SessionKeys::first(session_key.clone(), command.at_ms);
-        begun.cluster = Some(Cluster { name: name.to_owned(), id, founded_ms: command.at_ms, session_keys });
-        begun.declare_default(command);
+        let keys = founding.unwrap_or_default().keys;
+        begun.cluster = Some(Cluster { name: name.to_owned(), id, founded_ms: command.at_ms, session_keys, keys });
+        let default = Placed { policy: begun.first_default(founding), target: None };
+        begun.push_version(command, DEFAULT_TABLE, Some(default), "the cluster's beginning");
         *self = begun;
         Ok(Done::changed(Outcome::Founded { cluster_id: id }))
     }
@@ -134,7 +138,8 @@ impl Catalogue {
         Ok(Done::changed(outcome))
     }
 
-    /// Makes failover manual if too few nodes are left for a majority without the primary.
+    /// Makes failover manual if too few nodes are left for a majority without the primary, and lowers the dials that follow
+    /// the cluster.
     fn limit_failover(&mut self, command: &Command, gone: NodeId) -> Result<(), Refused> {
         let topology = self.placeless();
         let limited = |table: &crate::TableHistory| {
@@ -349,12 +354,6 @@ impl Catalogue {
         self.stop_awaiting(name);
         self.preparation = None;
         self.invitations.retain(|_, invitation| invitation.region != name || !invitation.is_open(at_ms));
-    }
-
-    fn declare_default(&mut self, command: &Command) {
-        let placed = Placed { policy: Policy::default(), target: None };
-        self.record(command, DEFAULT_TABLE, Some(placed), "the cluster's beginning")
-            .expect("an empty catalogue has space for one table");
     }
 }
 

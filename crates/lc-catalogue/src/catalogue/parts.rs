@@ -142,7 +142,7 @@ impl Catalogue {
             sharding: _,
             splits: _,
         } = self;
-        let Cluster { session_keys, name: _, id: _, founded_ms: _ } = cluster.as_ref()?;
+        let Cluster { session_keys, keys: _, name: _, id: _, founded_ms: _ } = cluster.as_ref()?;
         let (services, weights, drains, records) = (services.clone(), weights.clone(), drains.clone(), records.clone());
         let traffic = Traffic { services, weights, drains, records, ..Traffic::default() };
         Some(SharedParts { access, traffic, session_keys, erasures })

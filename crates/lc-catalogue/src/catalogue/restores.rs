@@ -357,7 +357,7 @@ impl Catalogue {
         self.record_from_backup(
             command,
             name,
-            Some(Placed { policy: self.confined(name, policy), target: None }),
+            Some(Placed { policy: self.fitted_for_restore(&self.confined(name, policy)), target: None }),
             NOTE,
         )?;
         self.restored.get_or_insert_default().waiting.insert(name.to_owned());

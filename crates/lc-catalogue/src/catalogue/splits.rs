@@ -216,7 +216,7 @@ impl Catalogue {
 
     fn check_dials_in(&self, half: &Catalogue, which: &str) -> Result<(), Refused> {
         let (before, after) = (self.placeless(), half.placeless());
-        for (name, policy) in self.declared().filter_map(|table| Some((table.name(), table.policy()?))) {
+        for (name, policy) in half.declared().filter_map(|table| Some((table.name(), table.policy()?))) {
             let wanted = usize::from(policy.ack.zones());
             let loses_zones = |region: &&String| {
                 let zones = |topology: &lc_policy::Topology| topology.region(region).map_or(0, |it| it.zone_count());
@@ -283,7 +283,10 @@ impl Catalogue {
         half.slot_moves.ended.retain(|_, _| !leaves);
         half.splits.running = None;
         half.splits.completed.insert(split.version, gone);
-        half.version = split.version + REPORTS_MAX;
+        half.version = split.version + REPORTS_MAX - 1;
+        let change = Change::Split(SplitChange::Begin { shard: split.kept.clone(), nodes: split.nodes.clone() });
+        half.fit_after_split(&Command { at_ms: split.at_ms, actor: "(split)".to_owned(), change });
+        half.version += 1;
         half.sharding.iter_mut().for_each(|it| it.shard = if leaves { &split.new } else { &split.kept }.clone());
         if leaves {
             half.growth = self.growth.for_new_shard();

@@ -30,6 +30,7 @@ pub(super) fn command(at_ms: u64, change: Change) -> Command {
 
 pub(super) fn genesis(nodes: Vec<NodeClaim>) -> Change {
     Change::Genesis {
+        founding: None,
         cluster: "shop".to_owned(),
         cluster_id: ClusterId([9; 16]),
         session_key: Secret::new([1; 32]),

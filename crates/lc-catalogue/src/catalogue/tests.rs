@@ -25,6 +25,7 @@ fn the_first_beginning_wins_and_may_be_told_again() {
     let again = apply(&mut catalogue, 99, genesis(vec![claim(1, "paris")])).expect("the same id");
     assert_eq!((again.changed, again.version), (false, 1));
     let other = Change::Genesis {
+        founding: None,
         cluster: "shop".to_owned(),
         cluster_id: ClusterId([8; 16]),
         session_key: Secret::new([2; 32]),

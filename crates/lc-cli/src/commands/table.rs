@@ -85,7 +85,7 @@ async fn create(
     let path = if dry_run { "/v1/tables?dry_run=true" } else { "/v1/tables" };
     let body = endpoint.ask("POST", path, Some(wish), CREATE_NEXT_STEPS).await?;
     let answer = body.json()?;
-    let moved = moved_lines(name, &answer, dry_run);
+    let moved = effect_lines(name, &answer, dry_run);
     let text = match dry_run {
         true => {
             let page = explanation::text(&answer, bold);
@@ -119,7 +119,7 @@ impl Change {
             }
         };
         let page = explanation::text(&answer, bold);
-        let moved = moved_lines(&self.name, &answer, true);
+        let moved = effect_lines(&self.name, &answer, true);
         let would = if answer["would_change"] == false { "already has these dials" } else { "would be changed" };
         let merges = merge_function::preview(&answer);
         let text = format!("table {} {would}; nothing was changed\n\n{page}{moved}{merges}\n{collapse}\n", self.name);
@@ -148,7 +148,7 @@ impl Change {
         }
         let collapsed = dials::collapsed(&answer).map(|counts| format!("; it collapses {counts}")).unwrap_or_default();
         let (name, summary) = (&self.name, explanation::summary(&answer));
-        let moved = moved_lines(name, &answer, false);
+        let moved = effect_lines(name, &answer, false);
         let more = format!("`lightcone table show {name}` shows its dials, guarantees and costs");
         let ended = temporary::ended(&answer);
         let purge = dials::removed(&answer).map_or("", |_| PURGE_HINT);
@@ -184,9 +184,15 @@ impl Change {
     }
 }
 
-/// The regions that remove their copies and those that receive some, to follow the page; empty if there are none.
-fn moved_lines(name: &str, answer: &Value, dry_run: bool) -> String {
-    let mut lines = dials::removed(answer).map(|removed| format!("\n{removed}\n")).unwrap_or_default();
+/// The guarantees that a change gives up, the regions that remove their copies and those that receive some, to follow the
+/// page; empty if there are none.
+fn effect_lines(name: &str, answer: &Value, dry_run: bool) -> String {
+    let mut lines = String::new();
+    if let Some(losses) = answer["gives_up"].as_array().filter(|losses| !losses.is_empty()) {
+        lines += "\nwith these dials, unlike with the default ones:\n";
+        lines.extend(losses.iter().map(|loss| format!("  {}\n", shown(loss))));
+    }
+    lines.extend(dials::removed(answer).map(|removed| format!("\n{removed}\n")));
     if let Some(arriving) = dials::named(answer, "arriving") {
         // Writing to a String cannot fail.
         let _ = match dry_run {

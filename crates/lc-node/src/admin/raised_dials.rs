@@ -1,36 +1,13 @@
 //! Lowers the dials of SQL databases that no operator has set, if these would prevent a removal or a split.
 //!
-//! Afterwards `lc-pg-server` raises them again as far as the smaller cluster allows.
+//! Afterwards the duty `Durabilities` raises them again as far as the smaller cluster allows.
 
 use lc_catalogue::{Alteration, Catalogue, Change, TableHistory};
-use lc_policy::{Ack, Failover, Home, Placement, Policy, PolicyChange, Writers, sql_partition};
+use lc_duty::{NOTE_OF_SQL, durability_dials, follows_removal, is_automatic, is_set_by_operator};
+use lc_policy::{Ack, Failover, Home, Placement, PolicyChange, Writers, sql_partition};
 
 use super::Refusal;
-use crate::{NOTE_OF_SQL, Node, OPERATOR};
-
-/// Whether a version of a table with this note has followed the cluster, without any statement or command.
-pub fn is_automatic(note: &str) -> bool {
-    note.strip_prefix(NOTE_OF_SQL) == Some(OPERATOR)
-}
-
-/// Whether the catalogue has written the version with this note by itself, for the removal of a node or a region.
-fn follows_removal(note: &str) -> bool {
-    note.contains(" left the cluster")
-}
-
-/// The dials that follow the size of the cluster: consensus, the ack, and whether the failover is manual.
-pub fn durability_dials(policy: &Policy) -> (bool, Ack, bool) {
-    (policy.consensus, policy.ack, policy.failover == Failover::Manual)
-}
-
-/// Whether the last change of some dials, since the database was created, was an operator's.
-pub fn is_set_by_operator<T: PartialEq>(table: &TableHistory, created_ms: u64, dials: fn(&Policy) -> T) -> bool {
-    let changes = table
-        .changes_of(dials)
-        .filter(|(_, new)| !follows_removal(&new.note))
-        .filter(|(old, new)| new.at_ms >= created_ms && old.policy.is_some() && new.policy.is_some());
-    changes.last().is_some_and(|(_, new)| !new.note.starts_with(NOTE_OF_SQL))
-}
+use crate::Node;
 
 /// The dials that a statement or command has set last, if they were raised since.
 fn before_raising(table: &TableHistory) -> Option<PolicyChange> {

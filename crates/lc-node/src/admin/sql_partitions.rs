@@ -2,12 +2,11 @@
 
 use lc_catalogue::{Alteration, Change};
 use lc_db::Reply;
+use lc_duty::NOTE_OF_SQL;
 use lc_policy::{Placement, Policy, PolicyChange, sql_database, stranded_key};
 
 use super::{Refusal, RefusalKind};
 use crate::SqlNode;
-
-use crate::NOTE_OF_SQL;
 
 impl SqlNode {
     /// Forgets a table's stranded writes. False if it had none. Safe to cancel.

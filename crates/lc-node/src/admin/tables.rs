@@ -1,6 +1,7 @@
 //! Tables and their dials: listing, declaring, changing and dropping them.
 
 mod bodies;
+mod following;
 mod holders;
 mod home_rule;
 
@@ -12,11 +13,12 @@ use lc_core::Level;
 use lc_db::{Caller, Operation, Reply};
 use lc_member::{Collapse, Member};
 use lc_policy::{
-    DEFAULT_TABLE, Home, Measured, Merge, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table, Topology,
-    Writers, explain_towards, parent_of,
+    DEFAULT_TABLE, Durability, Home, Measured, Merge, Placement, Policy, PolicyChange, Preset, ResidencyChange, Table,
+    Topology, Writers, explain_towards, parent_of,
 };
 use serde_json::Value;
 
+use self::following::Request;
 use self::holders::{Move, Standing};
 use super::merge_functions::check_function;
 use super::residency::{add_placement, inherited};
@@ -121,19 +123,26 @@ impl Node {
         let restored = body.flag("restored")?;
         let mut dials = body.change()?;
         let base = self.base_of_new_table(&name, preset.as_deref(), &mut dials, restored).await?;
-        self.add_first_home(&mut dials, &base);
         // A restored table has the keys that it had in the backup.
         let base = Policy { hash_tags: self.reaches_level(Level::HANDOVER).await && !restored, ..base };
-        let topology = self.topology();
-        let policy =
-            if restored { dials.apply(&base) } else { self.with_failover(dials.apply(&base), &dials, &topology) };
-        let policy = policy.with_chosen_home(&topology, &self.config.region);
+        // Keys may exist before their table is declared; they have the dials of its parent or of `default` until then.
+        let source = self.tables().named_or_enclosing(&name).clone();
+        let (catalogue, topology, asked) = (self.control_plane.catalogue(), self.topology(), &self.config.region);
+        let request = Request { catalogue: &catalogue, topology: &topology, asked, source: &source, dials: &dials };
+        let policy = match preset {
+            _ if restored => Some(dials.apply(&base)),
+            Some(_) => None,
+            None => request.created(&base, source.name != DEFAULT_TABLE)?,
+        };
+        let policy = policy.unwrap_or_else(|| {
+            self.add_first_home(&mut dials, &base);
+            self.with_failover(dials.apply(&base), &dials, &topology)
+        });
+        let policy = policy.with_chosen_home(&topology, asked);
         policy.check(&topology)?;
         check_function(&policy)?;
         let change = Change::CreateTable { name: name.clone(), policy: policy.clone(), note };
         let foreseen = self.preview(&change)?;
-        // Keys may exist before their table is declared; they have the dials of its parent or of `default` until then.
-        let source = self.tables().named_or_enclosing(&name).clone();
         if !restored {
             self.check_home_rule(&name, &policy, &source).await?;
         }
@@ -149,6 +158,7 @@ impl Node {
             shown.effects.would_collapse = Some(bodies::collapse(counts));
             shown.effects.would_remove_copies_in = Some(moved.removed_in(&topology));
             shown.effects.would_merge = self.preview_merges(&name, &policy).await?;
+            shown.effects.gives_up = following::given_up(&name, None, &policy);
             return Ok(shown);
         }
         if !collapse {
@@ -161,6 +171,7 @@ impl Node {
         let mut shown = self.shown(&name, version_of(&answer), &policy, &to);
         shown.effects.collapsed_keys = Some(collapsed);
         shown.effects.removes_copies_in = Some(moved.removed_in(&topology));
+        shown.effects.gives_up = following::given_up(&name, None, &policy);
         Ok(shown)
     }
 
@@ -185,7 +196,10 @@ impl Node {
         let base = inherited(parent, &placement, &topology);
         match preset {
             Some(preset) => Ok(Policy { residency: base.residency, ..self.preset(preset, Some(&placement), dials)? }),
-            None if base.writers != Writers::Any && dials.writers.is_none() => {
+            None if base.writers != Writers::Any
+                && base.durability == Durability::Manual
+                && dials.writers.is_none() =>
+            {
                 dials.failover.get_or_insert_with(|| base.failover.clone());
                 Ok(base)
             }
@@ -234,12 +248,8 @@ impl Node {
         let table = self.tables().named(name).cloned().ok_or_else(|| no_such_table(name, &self.tables()))?;
         let (current, from) = (&table.policy, Standing::of(&table));
         add_placement(&mut dials, from.wanted(), &self.topology());
-        let base = preset.map(|preset| self.preset_of_table(&preset, &dials, from.wanted())).transpose()?;
-        let base = base.map(|base| with_kept_dials(base, current));
-        let wanted = Policy { placement: from.wanted().clone(), ..current.clone() };
-        let base = base.or_else(|| without_consensus(&wanted, &dials));
         let topology = self.topology();
-        let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, &topology);
+        let (policy, alteration) = self.altered(&table, preset.as_deref(), dials.clone(), &topology)?;
         super::sql_partitions::check_dials(name, from.wanted(), &policy)?;
         policy.check(&topology)?;
         check_function(&policy)?;
@@ -258,13 +268,13 @@ impl Node {
             counts.collections = 0;
         }
         // Naming the home ends the table's temporary primaries, even if no dial changes.
-        let names_home = base.is_some() || (dials.writers.is_some() && !dials.keeps_home_of(current));
+        let names_home = match &alteration {
+            Alteration::Replace(_) => true,
+            Alteration::Change(dials) => dials.writers.is_some() && !dials.keeps_home_of(current),
+        };
         let temporary = if names_home { temporary_primaries(&self.tables(), Some(name)) } else { Vec::new() };
         let names_merge = dials.merge.is_some();
-        let alteration = match base {
-            Some(_) => Alteration::Replace(policy.clone()),
-            None => Alteration::Change(dials),
-        };
+        let gives_up = following::given_up(name, Some(current), &policy);
         let agreed = collapse || dry_run || counts == Collapse::default();
         let change = Change::AlterTable { name: name.to_owned(), alteration, expect_version, collapse: agreed, note };
         if dry_run {
@@ -273,6 +283,7 @@ impl Node {
             shown.effects.would_collapse = Some(bodies::collapse(counts));
             shown.effects.would_remove_copies_in = Some(moved.removed_in(&topology));
             shown.effects.would_change = Some(shown.listed.version != table.version || !temporary.is_empty());
+            shown.effects.gives_up = gives_up;
             if names_merge {
                 shown.effects.would_merge = self.preview_merges(name, &policy).await?;
             }
@@ -287,11 +298,37 @@ impl Node {
         let resumes = collapse && names_merge && resumes_collapse(&current.merge, &policy.merge);
         let collapsed = if (drains || resumes) && stays { self.collapse_table(name).await? } else { 0 };
         let mut shown = self.shown(name, version_of(&answer), &policy, &to);
+        shown.effects.gives_up = gives_up;
         shown.effects.changed = Some(version_of(&answer) != table.version || answer.changed);
         shown.effects.ended_temporary_primaries = Some(if answer.changed { temporary } else { Vec::new() });
         shown.effects.collapsed_keys = Some(collapsed);
         shown.effects.removes_copies_in = Some(moved.removed_in(&topology));
         Ok(shown)
+    }
+
+    /// A table's dials after a request, and the alteration that gives them.
+    fn altered(
+        &self,
+        table: &Table,
+        preset: Option<&str>,
+        mut dials: PolicyChange,
+        topology: &Topology,
+    ) -> Result<(Policy, Alteration), Refusal> {
+        let (current, catalogue) = (&table.policy, self.control_plane.catalogue());
+        let wanted = Policy { placement: Standing::of(table).wanted().clone(), ..current.clone() };
+        let base = preset.map(|preset| self.preset_of_table(preset, &dials, &wanted.placement)).transpose()?;
+        let request =
+            Request { catalogue: &catalogue, topology, asked: &self.config.region, source: table, dials: &dials };
+        if base.is_none()
+            && let Some(policy) = request.altered(&wanted)?
+        {
+            let alteration = following::alteration(dials, &wanted, &policy);
+            return Ok((policy, alteration));
+        }
+        let base = base.map(|base| with_kept_dials(base, current)).or_else(|| without_consensus(&wanted, &dials));
+        let policy = self.completed(&mut dials, base.as_ref().unwrap_or(&wanted), current, topology);
+        let alteration = if base.is_some() { Alteration::Replace(policy.clone()) } else { Alteration::Change(dials) };
+        Ok((policy, alteration))
     }
 
     /// Applies `dials` to `base`, and adds the home and the failover mode to `dials` where the request leaves them open.
@@ -325,8 +362,11 @@ impl Node {
         Err(Refusal::new(RefusalKind::NotOffered, why))
     }
 
-    /// Removes a table's declaration.
+    /// Removes a table's declaration. If its keys return to a table with a home, they first move to that table's primary.
     pub async fn drop_table(&self, name: &str) -> Result<DroppedTable, Refusal> {
+        if let Some(change) = self.control_plane.catalogue().move_before_drop(name) {
+            self.control_plane.wait_for(self.propose(change).await?.version).await;
+        }
         let answer = self
             .propose(Change::DropTable { name: name.to_owned(), expect_version: None, note: String::new() })
             .await?;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use lc_catalogue::{
-    Catalogue, Change, ClusterId, Command, Coordinates, NodeClaim, Secret, decode_command, encode_command,
+    Catalogue, Change, ClusterId, Command, Coordinates, Founding, NodeClaim, Secret, decode_command, encode_command,
 };
 use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
@@ -15,7 +15,7 @@ use lc_env::{Random, RealRandom};
 use super::AMENDS;
 use super::frames::{directory_in, is_outdated_refusal, refusal_frame};
 use super::voters::Electorate;
-use super::{level, newcomer, relay, restored_tables, whereabouts};
+use super::{newcomer, relay, restored_tables, whereabouts};
 use crate::peers::Tag;
 use crate::{Node, Peer, task};
 
@@ -28,7 +28,6 @@ pub(super) async fn take_part(node: Arc<Node>) {
         tokio::time::sleep(PAUSE_MIN).await;
     }
     let mut told = None;
-    let mut is_founder = control_plane.newcomer.founds && control_plane.catalogue().cluster().is_none();
     enter_group(&node, &mut told).await;
     whereabouts::settled(&node).await;
     // The claim that the catalogue has taken.
@@ -43,7 +42,7 @@ pub(super) async fn take_part(node: Arc<Node>) {
             newcomer::tell_why(&node, &mut told);
         }
         if known.is_none() || registered.as_ref() != Some(&claim) {
-            registered = register(&node, &mut is_founder).await.then_some(claim);
+            registered = register(&node).await.then_some(claim);
         }
         let nodes = control_plane.catalogue().active_nodes().count();
         if registered.is_some() {
@@ -93,8 +92,7 @@ async fn enter_group(node: &Node, told: &mut Option<String>) {
 }
 
 /// Registers this node in the catalogue, and founds the catalogue if there is none. Returns whether registration is settled.
-/// A founder takes writes once it is registered, so it first waits, once, for the new cluster's format level.
-async fn register(node: &Node, is_founder: &mut bool) -> bool {
+async fn register(node: &Node) -> bool {
     let control_plane = &node.control_plane;
     if control_plane.catalogue().cluster().is_none() {
         // A node that heard a leader before its removal knows of a group, but its proposals are ignored.
@@ -106,9 +104,6 @@ async fn register(node: &Node, is_founder: &mut bool) -> bool {
     if !restored_tables::declare(node).await {
         ask_to_register(node);
         return false;
-    }
-    if std::mem::take(is_founder) {
-        level::wait_for_founders(node).await;
     }
     let change = Change::RegisterNode(own_claim(node));
     match control_plane.propose(node.wall_ms(), node.actor(), change).await {
@@ -234,6 +229,10 @@ async fn found(node: &Node) -> bool {
         cluster_id: ClusterId(id),
         session_key: Secret::new(key),
         nodes: std::iter::once(own_claim(node)).chain(peers).collect(),
+        founding: Some(Founding {
+            keys: node.config.key_tables,
+            is_restored: node.control_plane.restored.is_pending(),
+        }),
     };
     match node.control_plane.propose(node.wall_ms(), node.actor(), change).await {
         Ok(_) => true,

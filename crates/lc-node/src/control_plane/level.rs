@@ -40,24 +40,10 @@ pub(crate) async fn wait_if_alone(node: &Node) {
     let control_plane = &node.control_plane;
     let is_alone = control_plane.founds_alone(&node.config) && node.known().peers.is_empty();
     if is_alone && !control_plane.is_doubtful() && !control_plane.removal.is_known() {
-        wait_for_level(node, START, || Level::NEWEST).await;
-    }
-}
-
-/// Waits until a new cluster has the highest level that its configured nodes support. A node that has no link yet may
-/// run an earlier release, so if one stays away the cluster begins at the first level, after a timeout.
-pub(super) async fn wait_for_founders(node: &Node) {
-    let supported = || {
-        let links = node.links.stats();
-        links.iter().filter(|link| link.up).map(|link| Level(link.version)).min().unwrap_or(Level::NEWEST)
-    };
-    wait_for_level(node, FOUNDERS_TIMEOUT, supported).await;
-}
-
-async fn wait_for_level(node: &Node, timeout: Duration, level: impl Fn() -> Level) {
-    let deadline = node.now() + timeout;
-    while node.tables().level() < level() && node.now() < deadline && !node.is_stopping() {
-        tokio::time::sleep(PAUSE_AT_START).await;
+        let deadline = node.now() + START;
+        while node.tables().level() < Level::NEWEST && node.now() < deadline && !node.is_stopping() {
+            tokio::time::sleep(PAUSE_AT_START).await;
+        }
     }
 }
 
@@ -128,8 +114,6 @@ const PAUSE: Duration = Duration::from_millis(500);
 /// The interval while the first clients of a new cluster may be waiting, which is for at most [`START`].
 const PAUSE_AT_START: Duration = Duration::from_millis(20);
 const START: Duration = Duration::from_secs(10);
-/// Nodes that are started together have their links by then.
-const FOUNDERS_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[cfg(test)]
 mod tests {

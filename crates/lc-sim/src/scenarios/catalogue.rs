@@ -172,6 +172,7 @@ impl CatalogueScenario {
         }
         let claims = nodes.iter().map(|&node| claim(node));
         let change = Change::Genesis {
+            founding: None,
             cluster: "simulated".to_owned(),
             cluster_id: ClusterId([9; 16]),
             session_key: Secret::new([1; 32]),

@@ -35,6 +35,7 @@ pub struct Plan {
     control_port: u16,
     /// Share of the machine's memory for all nodes together.
     memory_percent: f64,
+    keys: lc_policy::Keys,
 }
 
 /// One node, one process.
@@ -118,6 +119,7 @@ impl Plan {
             Plan {
                 members,
                 directory: directory.to_owned(),
+                keys: options.keys,
                 memory_percent: within("--memory-percent", options.memory_percent, MEMORY_PERCENT_MIN, 95.0)?,
                 routing: (*options.routing).clone(),
                 encrypts: options.encrypt,
@@ -205,7 +207,7 @@ impl Plan {
         let own = &self.members[at];
         let mut text = format!(
             "# Written by `lightcone dev` at every start of this node.\n\
-             {}\nregion = \"{}\"\n{}latitude = {:?}\nlongitude = {:?}\ncluster = \"dev\"\ndata_dir = \"data\"\nemulation_allowed = true\nworld_port = {}\n\n\
+             {}\nregion = \"{}\"\n{}latitude = {:?}\nlongitude = {:?}\ncluster = \"dev\"\nkeys = \"{}\"\ndata_dir = \"data\"\nemulation_allowed = true\nworld_port = {}\n\n\
              [resp]\nlisten = \"127.0.0.1:{}\"\n{}\n[http]\nlisten = \"127.0.0.1:{}\"\n\n\
              [link]\nlisten = \"127.0.0.1:{}\"\ncertificate_file = \"node.pem\"\nkey_file = \"node.key\"\nauthority_file = \"../ca.pem\"\n\
              authority_key_file = \"../ca.key\"\n\n\
@@ -219,6 +221,7 @@ impl Plan {
             own.zone().map(|zone| format!("zone = \"{zone}\"\n")).unwrap_or_default(),
             own.place.latitude,
             own.place.longitude,
+            self.keys,
             self.control_port,
             own.resp_port,
             own.cluster_port.map(|port| format!("cluster_listen = \"127.0.0.1:{port}\"\n")).unwrap_or_default(),

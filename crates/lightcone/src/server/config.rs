@@ -268,6 +268,7 @@ fn node(
         latitude: coordinates.map(|(latitude, _)| latitude),
         longitude: coordinates.map(|(_, longitude)| longitude),
         jurisdictions: jurisdictions(&top)?,
+        key_tables: top.text("keys")?.parse().map_err(|why: &str| top.together("keys", why))?,
         zone: top.text_if_any("zone")?.unwrap_or_default(),
         joined: top.flag("joined")?,
         only_copy: false,

@@ -23,7 +23,10 @@ impl DevWorld {
         let base = free_ports(10);
         let ports = [("--resp-base", base), ("--http-base", base + 3), ("--control-port", base + 6)];
         let mut command = Command::new(LIGHTCONE);
-        command.args(["dev", "--sql-base", "off", "--rtt-scale", "0.1", "--data"]).arg(data).stdout(Stdio::piped());
+        command
+            .args(["dev", "--keys", "active-active", "--sql-base", "off", "--rtt-scale", "0.1", "--data"])
+            .arg(data)
+            .stdout(Stdio::piped());
         for (option, port) in ports {
             command.args([option, &port.to_string()]);
         }

@@ -20,7 +20,18 @@ impl World {
         let ports = [("--resp-base", base), ("--http-base", base + 2), ("--control-port", base + 4)];
         let mut command = Command::new(LIGHTCONE);
         command
-            .args(["dev", "--sql-base", "off", "--regions", "us-east,eu-west", "--rtt-scale", "0.1", "--data"])
+            .args([
+                "dev",
+                "--keys",
+                "active-active",
+                "--sql-base",
+                "off",
+                "--regions",
+                "us-east,eu-west",
+                "--rtt-scale",
+                "0.1",
+                "--data",
+            ])
             .arg(data);
         for (option, port) in ports {
             command.args([option, &port.to_string()]);

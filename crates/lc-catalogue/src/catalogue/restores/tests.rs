@@ -21,7 +21,8 @@ fn restored(tables: Vec<RestoredTable>) -> Catalogue {
     let mut catalogue = Catalogue::default();
     let (cluster, cluster_id, session_key) = ("shop".to_owned(), ClusterId([9; 16]), Secret::new([1; 32]));
     let nodes = vec![NodeClaim { instance: Some(1), ..claim(1, "oslo") }];
-    apply(&mut catalogue, 1, Change::Genesis { cluster, cluster_id, session_key, nodes }).expect("a new cluster");
+    apply(&mut catalogue, 1, Change::Genesis { founding: None, cluster, cluster_id, session_key, nodes })
+        .expect("a new cluster");
     let restore = Change::Restore(Restore { incarnations: vec![(1, 1), (2, 5)], tables, ..Restore::default() });
     assert!(apply(&mut catalogue, 2, restore.clone()).expect("valid").changed);
     assert!(!apply(&mut catalogue, 3, restore).expect("a retry").changed);

@@ -12,7 +12,8 @@ use crate::output::shown::{label, shown};
 /// The five dials, in the order in which they are explained.
 pub const DIALS: [&str; 5] = ["writers", "ack", "merge", "placement", "read"];
 /// Dials that a table shows only if they differ from the default.
-pub const OPTIONAL: [&str; 10] = [
+pub const OPTIONAL: [&str; 11] = [
+    "durability",
     "failover",
     "failback",
     "rehome",
@@ -41,6 +42,7 @@ impl Policy {
             ("ack", &options.ack),
             ("merge", &options.merge),
             ("read", &options.read),
+            ("durability", &options.durability),
             ("failover", &options.failover),
             ("failback", &options.failback),
             ("rehome", &options.rehome),

@@ -105,6 +105,10 @@ pub struct DialOptions {
     /// Read consistency level: eventual, causal, session, bounded(500ms), quorum(R) or strong.
     #[arg(long, value_name = "LEVEL")]
     pub read: Option<String>,
+    /// With auto, the default for a new table, it behaves like one Redis: it has a home, and the strongest --ack and
+    /// --failover that its placement allows, also as the cluster grows. With manual, they stay as they are.
+    #[arg(long, value_name = "HOW")]
+    pub durability: Option<String>,
     /// Failover mode: auto (another node takes over within seconds of the primary's failure) or manual.
     #[arg(long, value_name = "HOW")]
     pub failover: Option<String>,

@@ -14,6 +14,7 @@ pub(crate) fn cluster(nodes: &[(u16, &str)]) -> Catalogue {
         ..NodeClaim::new(NodeId(node), region, &format!("10.0.0.{node}:7"))
     };
     let change = Change::Genesis {
+        founding: None,
         cluster: "shop".to_owned(),
         cluster_id: ClusterId([9; 16]),
         session_key: Secret::new([1; 32]),

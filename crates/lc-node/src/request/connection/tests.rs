@@ -373,6 +373,7 @@ fn config(directory: &Path, authority: &Authority, own: &Peer, peer: &Peer) -> C
         latitude: None,
         longitude: None,
         jurisdictions: Vec::new(),
+        key_tables: lc_policy::Keys::ActiveActive,
         zone: String::new(),
         joined: false,
         only_copy: false,

@@ -6,7 +6,7 @@ use lc_catalogue::{
     Access, Alteration, Catalogue, Change, Edition, RequiredErasures, SessionKeys, ShardChange, SharedParts, Traffic,
     TrafficChange,
 };
-use lc_policy::{DEFAULT_TABLE, Dial, Home, Placement, Policy, PolicyChange, Writers, parent_of};
+use lc_policy::{DEFAULT_TABLE, Durability, Home, Placement, Policy, PolicyChange, Writers, parent_of};
 use serde::{Deserialize, Serialize};
 
 /// What all shards have in common. It contains secrets, and goes only to nodes of the cluster.
@@ -122,19 +122,22 @@ impl Definitions {
             changes.push((format!("the removal of table {name}"), change));
         }
         for (name, policy) in tables {
-            let (name, mut policy, subject) = (name.clone(), policy.clone(), format!("table {name}"));
+            let mut policy = for_shard(policy, own.tables.get(name), catalogue);
+            let (name, subject) = (name.clone(), format!("table {name}"));
             let Some(present) = own.tables.get(&name) else {
                 changes.push((subject, Change::CreateTable { name, policy, note: note() }));
                 continue;
             };
             let is_named = homes.contains(&name);
-            let has_moved =
-                copied.and_then(|homes| homes.get(&name)).is_some_and(|it| *it != checksum(&policy.writers));
+            // A new shard has founded its `default` with a home of its own.
+            let is_first = || name == DEFAULT_TABLE && catalogue.history(&name).is_some_and(|it| it.version() == 1);
+            let copied = copied.and_then(|homes| homes.get(&name));
+            let has_moved = copied.map_or_else(is_first, |it| *it != checksum(&policy.writers));
             if !is_named && !has_moved && is_same_rule(&present.writers, &policy) {
                 policy.writers = present.writers.clone();
             }
             if policy != *present || is_named {
-                let change = change_of_dials(present, &policy).filter(|_| !is_named);
+                let change = PolicyChange::between(present, &policy).filter(|_| !is_named);
                 let alteration = change.map_or(Alteration::Replace(policy), Alteration::Change);
                 let change =
                     Change::AlterTable { name, alteration, expect_version: None, collapse: true, note: note() };
@@ -147,14 +150,15 @@ impl Definitions {
     }
 }
 
-/// The change of single dials that leads to `new`, unless it would name the home. That would end a failover, and so
-/// needs every region.
-fn change_of_dials(old: &Policy, new: &Policy) -> Option<PolicyChange> {
-    let mut change = PolicyChange::default();
-    for dial in old.differences(new).into_iter().filter(|dial| *dial != Dial::Writers) {
-        change.set(dial, &new.setting(dial)).ok()?;
+/// The dials of shard 0 for this shard. A table that follows its cluster has the durability that its own shard allows.
+fn for_shard(source: &Policy, present: Option<&Policy>, catalogue: &Catalogue) -> Policy {
+    let is_alike = |own: &&Policy| own.durability == Durability::Auto && own.placement == source.placement;
+    match present.filter(is_alike).filter(|own| source.durability == Durability::Auto && own.writers != Writers::Any) {
+        Some(own) => {
+            Policy { consensus: own.consensus, ack: own.ack, failover: own.failover.clone(), ..source.clone() }
+        }
+        None => source.fitted_to(&catalogue.topology()),
     }
-    (change.apply(old) == *new).then_some(change)
 }
 
 /// The tables as the operator wants them: with their target placements, and without temporary primaries.

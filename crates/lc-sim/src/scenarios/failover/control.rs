@@ -58,6 +58,7 @@ impl Control {
             }
         };
         control.must(Change::Genesis {
+            founding: None,
             cluster: "simulated".to_owned(),
             cluster_id: ClusterId([9; 16]),
             session_key: Secret::new([1; 32]),

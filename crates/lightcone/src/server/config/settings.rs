@@ -223,6 +223,14 @@ pub const SETTINGS: &[Setting] = &[
     },
     Setting {
         section: "",
+        name: "keys",
+        kind: Kind::Text,
+        absent: Absent::Default("\"consistent\""),
+        example: "\"consistent\"",
+        text: "The dials of the table `default` and of new key tables. With consistent, keys behave as in one Redis. With active-active, every region executes their writes, so locks and queues do not work. Counts only when the node founds a cluster.",
+    },
+    Setting {
+        section: "",
         name: "data_dir",
         kind: Kind::Path,
         absent: Absent::Required,

@@ -69,6 +69,15 @@ pub async fn delete(nodes: &Nodes, key: &str) -> Result<(), Error> {
 
 /// Fails if the node will never store documents in this table. Writes nothing.
 pub(crate) async fn check_table(mut client: NodeClient, table: &str) -> io::Result<()> {
+    if let Ok(Ok(Ok(info))) = tokio::time::timeout(PROBE_TIMEOUT, client.call(&[&[b"INFO", b"tables"]])).await
+        && let Some(Some(info)) = info.first()
+        && let Some(action) = missing_step(&String::from_utf8_lossy(info), table)
+    {
+        return Err(io::Error::other(format!(
+            "--table {table} cannot hold documents: editors in every region write them, so they need an active-active \
+             table; run `lightcone table {action} {table} --writers any`"
+        )));
+    }
     // FXX makes it a write that is checked like any other, and then finds no field to change.
     let key = format!("{table}:");
     let probe: [&[u8]; 7] = [b"HSETEX", key.as_bytes(), b"FXX", b"FIELDS", b"1", b"lightcone-docs-probe", b""];
@@ -82,6 +91,19 @@ pub(crate) async fn check_table(mut client: NodeClient, table: &str) -> io::Resu
         Ok(Err(_)) | Err(_) => tracing::warn!("cannot check the table: the node does not respond"),
     }
     Ok(())
+}
+
+/// `create` or `alter`, if the table's keys have a primary only by default, or will get one when the cluster grows. A home
+/// that the operator has chosen is accepted. `info` is the reply to `INFO tables`.
+fn missing_step(info: &str, table: &str) -> Option<&'static str> {
+    let follows_cluster = |name: &str| {
+        let line = info.lines().find(|line| line.contains(&format!(":name={name},")))?;
+        Some(line.split(',').any(|field| field == "durability=auto"))
+    };
+    match follows_cluster(table) {
+        Some(follows) => follows.then_some("alter"),
+        None => follows_cluster("default")?.then_some("create"),
+    }
 }
 
 /// Whether the error to the probe is due to the table.

@@ -2,6 +2,7 @@
 
 mod drain;
 pub(crate) mod options;
+pub(crate) mod remote_tables;
 
 use std::path::Path;
 
@@ -34,11 +35,17 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             }
             (body, text)
         }
-        RegionAction::Invite { region, expires_s, remote, delay, absence_max } => {
+        RegionAction::Invite { region, expires_s, remote, delay, absence_max, table } => {
+            if let Some(table) = table {
+                remote_tables::create(&endpoint, table).await?;
+            }
             let remote =
                 remote.then_some(lc_api::bundles::NewRemote { delay_ms: *delay, absence_max_ms: *absence_max });
             let body = invite(&endpoint, region, *expires_s, remote).await?;
-            let advice = if remote.is_some() { String::new() } else { advice(&endpoint, region).await };
+            let advice = match remote {
+                Some(_) => remote_tables::advice(&endpoint, region).await,
+                None => advice(&endpoint, region).await,
+            };
             let answer = body.json()?;
             let text = invitation(&answer, region, &options.endpoint)?;
             (body, text + &advice + &overlap_lost(&answer["overlap_lost"], region))

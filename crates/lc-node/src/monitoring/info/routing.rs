@@ -76,12 +76,13 @@ fn fields(table: &Table) -> String {
         _ => "*".to_owned(),
     };
     format!(
-        "name={},regions={regions},primary={},ack={},read={},hash_tags={}",
+        "name={},regions={regions},primary={},ack={},read={},hash_tags={},durability={}",
         table.name,
         u8::from(policy.writers != Writers::Any),
         policy.ack,
         policy.read,
-        u8::from(policy.hash_tags)
+        u8::from(policy.hash_tags),
+        policy.durability
     )
 }
 

@@ -38,6 +38,9 @@ pub enum RegionAction {
         /// How long journals keep the writes that the remote region has not confirmed. Default: 90d.
         #[arg(long, value_name = "TIME", requires = "remote", value_parser = duration_ms)]
         absence_max: Option<u64>,
+        /// Create this active-active table, unless it exists. A remote region writes locally only to such tables.
+        #[arg(long, value_name = "TABLE", requires = "remote")]
+        table: Option<String>,
     },
     /// Set the legal jurisdictions that apply to a region. They replace those in its nodes' configuration files.
     Set {

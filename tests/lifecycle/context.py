@@ -56,10 +56,13 @@ class Run:
         if not self.cluster.is_healthy:
             # A primary with a wrong clock refuses writes but keeps its lease.
             has_wrong_clock = any(node.fault == "clock" for node in self.cluster.nodes)
-            if table.home and (has_wrong_clock or not table.is_consensus):
+            if (table.home or table.follows) and (has_wrong_clock or not self.has_majority_commits(table)):
                 return []
             nodes = [node for node in nodes if node.shard == shard]
         return [node for node in nodes if table.allows(node.region)]
+
+    def has_majority_commits(self, table: Table) -> bool:
+        return table.is_consensus or (table.follows and sum(map(table.allows, self.cluster.regions)) >= 3)
 
     def send(self, node: Server, commands: Sequence[Command], user: str | None = None) -> list[Any]:
         """Sends a pipeline, and inspects every reply. An error reply is returned as a `ResponseError`."""

@@ -109,6 +109,22 @@ def tables_can_change(run: Run) -> None:
         )
 
 
+def durability_follows(run: Run) -> None:
+    """In every shard, a table with the default dials has a primary, and commits by majority if it has three regions."""
+
+    def problems() -> Iterator[str]:
+        for node in run.cluster.nodes:
+            shown = node.tables()
+            for name, table in run.model.tables.items():
+                if table.follows and len(run.cluster.nodes) > 1:
+                    dials, kind = shown[name]["policy"], "consensus(" if run.has_majority_commits(table) else "home("
+                    if not dials["writers"].startswith(kind) or dials["read"] != "strong":
+                        yield f"{name} has {dials} at {node}"
+
+    if run.cluster.is_healthy:
+        run.until("the tables have the dials that the cluster allows", lambda: list(problems()))
+
+
 def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
     """A healthy cluster has no alarm. The steps in `steps/faults.py` wait for the alarms of a broken one."""
 
@@ -164,6 +180,7 @@ def archived_periods(node: Server) -> list[tuple[int, int]]:
 CHECKS = (
     tables_can_change,
     nodes_converge,
+    durability_follows,
     records_match,
     kinds_are_right,
     no_reply_leaks,

@@ -59,6 +59,8 @@ class Table:
     # The tables that must have the same home.
     moves_with: tuple[str, ...] = ()
     is_consensus: bool = False
+    # `durability=auto`: the cluster chooses the home, and commits by majority in three regions or more.
+    follows: bool = False
     is_dropped: bool = False
 
     def allows(self, region: str) -> bool:
@@ -130,7 +132,8 @@ class Model:
     purged_requests: set[str] = field(default_factory=set)
 
     def table_of(self, key: str) -> Table:
-        return self.tables.get(key.partition(":")[0], self.tables["default"])
+        table = self.tables.get(key.partition(":")[0])
+        return self.tables["default"] if table is None or table.is_dropped else table
 
     def note_holders(self, regions: Iterable[str]) -> None:
         self.private_tables = {name for name in self.private_tables if self.tables[name].placement is not None}

@@ -9,14 +9,16 @@ from contextlib import nullcontext
 from dataclasses import dataclass, field
 from pathlib import Path
 
+import growth
 import invariants
 import single_server
+import tables
 import workload
 from context import Run
 from data import KINDS
 from deployment import Deployment
 from harness.ports import port_block
-from model import ANCHOR
+from model import ANCHOR, Table
 from shell import Shell
 from steps import STEPS
 
@@ -30,6 +32,8 @@ SHAPES = (
     (ANCHOR, "eu-central", "us-east", "us-east"),
 )
 ENCRYPTED_SHARE = 0.25
+# Every seed whose number leaves this remainder after a division by four chooses active-active keys.
+ACTIVE_ACTIVE_SEEDS = 2
 
 
 @dataclass
@@ -66,7 +70,7 @@ def run_seed(options: Options) -> Outcome:
             # A single server starts without encryption, and the previous release cannot run one.
             if options.seed % 2 and not run.cluster.is_encrypted and not options.previous:
                 single_server.write_and_kill(run)
-            start(run, dice.choice(SHAPES), options.previous)
+            start(run, dice.choice(SHAPES), options.previous, options.seed % 4 == ACTIVE_ACTIVE_SEEDS)
             for name in plan(run, dice, options.steps):
                 outcome.steps.append(name)
                 shell.note(f"# step {len(outcome.steps)}, after {time.monotonic() - began:.0f} s: {name}")
@@ -84,11 +88,21 @@ def run_seed(options: Options) -> Outcome:
     return outcome
 
 
-def start(run: Run, regions: Sequence[str], previous: Path | None) -> None:
-    run.cluster.found(regions[0], program=previous).start(healthy=True)
-    for region in regions[1:]:
-        run.cluster.join(region).start()
+def start(run: Run, regions: Sequence[str], previous: Path | None, is_active_active: bool) -> None:
+    """The previous release has active-active keys by default, and its SQL writes stop while the cluster grows."""
+    first = run.cluster.found(regions[0], program=previous)
+    first.start(healthy=True)
+    if is_active_active:
+        first.cli("table", "alter", "default", "--writers", "any")
+    run.model.tables["default"].follows = not (previous or is_active_active)
+    with nullcontext() if previous else growth.uninterrupted_writes(run, first):
+        for region in regions[1:]:
+            run.cluster.join(region).start(healthy=True)
+        invariants.durability_follows(run)
     invariants.nodes_converge(run)
+    if run.model.tables["default"].follows:
+        # A remote region writes this table.
+        tables.create(run, "logbook", Table(), "--writers", "any")
     for kind in KINDS:
         kind.create(run)
     write_and_check(run)
@@ -96,7 +110,8 @@ def start(run: Run, regions: Sequence[str], previous: Path | None) -> None:
 
 
 def plan(run: Run, dice: random.Random, steps: int | Sequence[str]) -> Iterator[str]:
-    """Each choice depends only on the seed and the earlier steps. A seed ends with a healthy cluster."""
+    """Each choice depends only on the seed and the earlier steps. A seed ends with a healthy cluster, of three regions
+    unless its steps were named."""
     if isinstance(steps, int):
         for _ in range(steps):
             possible = [name for name in sorted(STEPS) if STEPS[name].is_possible(run)]
@@ -107,6 +122,8 @@ def plan(run: Run, dice: random.Random, steps: int | Sequence[str]) -> Iterator[
             yield name
     if not run.cluster.is_healthy:
         yield "heal"
+    if isinstance(steps, int):
+        yield from growth.last_steps(run)
 
 
 def take(run: Run, name: str) -> None:

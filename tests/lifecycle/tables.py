@@ -8,8 +8,10 @@ from server import Server
 
 
 def create(run: Run, name: str, table: Table, *options: str) -> None:
-    home = ("--home", table.home) if table.home else ()
-    change(run, name, table, "table", "create", name, "--placement", placement_dial(table), *home, *options)
+    """A table without a home gets the default dials, unless this seed tests active-active keys."""
+    table.follows = run.model.tables["default"].follows and not table.home and "--writers" not in options
+    writers = ("--home", table.home) if table.home else () if run.model.tables["default"].follows else ("--writers", "any")
+    change(run, name, table, "table", "create", name, "--placement", placement_dial(table), *writers, *options)
 
 
 def place(run: Run, name: str, table: Table) -> None:
@@ -41,12 +43,14 @@ def end_temporary_primaries(run: Run) -> None:
     """A table waits minutes before it returns to a node that has failed several times, and then raises an alarm."""
     node = run.cluster.anchor()
     for alarm in node.alarms():
-        kind, _, name = alarm.partition("@")[0].partition(":")
-        if partition := re.match("temporary-primary:(sql@[^@]+)", alarm):
-            home = re.search(r"\((.*)\)", node.get(f"/v1/tables/{partition[1]}")["policy"]["writers"])[1]
-            node.cli("home", "move", partition[1], "--to", home)
-        elif kind == "temporary-primary":
+        if not (temporary := re.match("temporary-primary:((?:sql@)?[^@]+)", alarm)):
+            continue
+        name = temporary[1]
+        if not name.startswith("sql@") and run.model.tables[name].home:
             move_home(run, name, run.model.tables[name].home, node)
+        else:
+            home = re.search(r"\((.*)\)", node.get(f"/v1/tables/{name}")["policy"]["writers"])[1]
+            node.cli("home", "move", name, "--to", home)
 
 
 def random_placement(run: Run, prefix: str = "") -> frozenset[str]:

@@ -51,7 +51,7 @@ def widen(run: Run) -> None:
 
 
 def droppable(run: Run) -> list[str]:
-    return [name for name in DROPPABLE if run.model.tables[name] == Table()]
+    return [name for name in DROPPABLE if replace(run.model.tables[name], follows=False) == Table()]
 
 
 def dropped(run: Run) -> list[str]:

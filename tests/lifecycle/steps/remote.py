@@ -53,7 +53,7 @@ def remove_remote_region(run: Run) -> None:
 def synchronize(run: Run) -> None:
     """Exchanges bundles until the remote region has every record of the unrestricted tables without a home."""
     tables = {key: run.model.table_of(key) for key in run.model.records}
-    keys = [key for key, table in tables.items() if table.allows(REMOTE_REGION) and not table.home]
+    keys = [key for key, table in tables.items() if table.allows(REMOTE_REGION) and not (table.home or table.follows)]
 
     def problems() -> list[str]:
         exchange_once(run)

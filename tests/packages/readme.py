@@ -25,6 +25,11 @@ def has_majority_commits(container: Container, table: str) -> bool:
     return any(it["name"] == table and "consensus" in str(it) and not it.get("target") for it in tables)
 
 
+def has_table(container: Container, table: str) -> bool:
+    tables = json.loads(container.exec("lightcone", "table", "list", "--json").stdout)["tables"]
+    return any(it["name"] == table for it in tables)
+
+
 def takes_writes(container: Container) -> bool:
     return '"takes_writes":true' in container.exec("lightcone", "status", "--json").stdout
 
@@ -36,7 +41,7 @@ def wait_for_automatic_failover(nodes: list[Node]) -> None:
 
 
 def wait_for_replication(nodes: list[Node], secrets: Path) -> None:
-    clients = {f"written-in-{it.container.name}": tls_client(it.resp_port, secrets) for it in nodes}
+    clients = {f"visits:written-in-{it.container.name}": tls_client(it.resp_port, secrets) for it in nodes}
     for key, client in clients.items():
         client.set(key, 1)
     wait_until(lambda: all(it.exists(*clients) == len(nodes) for it in clients.values()), "all writes arrive", timeout_s=60)
@@ -63,6 +68,10 @@ def run_readme_examples(nodes: list[Node], secrets: Path) -> None:
         match words:
             case ["export", _]:
                 pass
+            case ["lightcone", "table", "create", table, *_]:
+                done = nodes[0].container.exec(*words)
+                assert done.returncode == 0, done.stderr
+                wait_until(lambda: all(has_table(it.container, table) for it in nodes), "every region has the table")
             case ["lightcone", "fault", "kill", region]:
                 wait_for_automatic_failover(nodes)
                 containers[region].kill()

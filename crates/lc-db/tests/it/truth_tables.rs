@@ -102,7 +102,8 @@ fn show(replica: &mut Replica, reads: &[&str]) -> String {
 const INTRODUCTION: &str = "\
 # Truth tables: results of concurrent commands
 
-Every region accepts writes. Two writes are *concurrent* when neither region had received the other's write. Each row
+In an active-active table, every region executes writes.
+Two writes are *concurrent* when neither region had received the other's write. Each row
 below starts all regions in the same state and runs commands concurrently in region A and region B. It then replicates
 both sets of writes everywhere and shows what a client in any region reads. The order of arrival never affects the
 result: A, B, a region that receives A's writes first and a region that receives B's writes first always agree.

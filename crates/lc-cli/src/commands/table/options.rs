@@ -28,11 +28,13 @@ pub enum TableAction {
         name: String,
     },
     /// Create a table. Keys that start with its name followed by ':' then belong to it.
+    ///
+    /// By default its keys behave as in one Redis. --writers any, or --merge without a home, makes it active-active.
     Create {
         /// The table's name: the part of its keys before the first ':'. A name such as users:eu creates a partition of
         /// the table users, which starts with that table's dials.
         name: String,
-        /// The table's dials. Omitted dials are the same as in `default`.
+        /// The table's dials. Omitted dials are the strongest that its placement allows.
         #[command(flatten)]
         dials: Box<DialOptions>,
         /// Show the resulting table and how many concurrent values of existing keys it would collapse, without creating
@@ -82,7 +84,8 @@ pub enum TableAction {
 /// The dials in text form. Options override the policy file, which overrides the preset.
 #[derive(Args, Clone, Default, Debug)]
 pub struct DialOptions {
-    /// Where writes may be executed: any, home or consensus.
+    /// Where writes are executed: home, at one primary; consensus, which also commits in a majority of regions; or any,
+    /// in every region, so that locks and queues do not work.
     #[arg(long, value_name = "WHO")]
     pub writers: Option<String>,
     /// The home region: a region name for the whole table, 'segment(2)' for the region named in each key (as in

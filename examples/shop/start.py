@@ -53,7 +53,8 @@ def open_shop(processes, ports, apps):
 def create_session_tables(node):
     tables = {"sessions": ["--partitioned"]}
     for region in REGIONS:
-        tables[f"sessions:{region}"] = ["--placement", ",".join(EU) if region in EU else "everywhere"]
+        placement = ",".join(EU) if region in EU else "everywhere"
+        tables[f"sessions:{region}"] = ["--home", region, "--placement", placement]
     existing = subprocess.check_output([LIGHTCONE, "table", "list", "--at", node], text=True).split()
     for name, dials in tables.items():
         if name not in existing:

@@ -33,7 +33,12 @@ export function ChangeDials({ table, finish }: Properties) {
   return (
     <section class="card">
       <h2>Change dials</h2>
-      <DialChoices current={settings(table)} wish={wish} change={turn} />
+      <DialChoices
+        current={settings(table)}
+        wish={wish}
+        previewed={dry.result === null ? null : settings(dry.result)}
+        change={turn}
+      />
       {dry.result !== null && (
         <div class="preview" role="status">
           <h3>Preview</h3>

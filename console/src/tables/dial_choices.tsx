@@ -7,22 +7,24 @@ interface Properties {
   /** The setting of each dial that holds unless the wish has another one. */
   current: Record<DialName, string>;
   wish: Wish;
+  /** The dials that a dry run has returned. The node also changes dials that the wish leaves open. */
+  previewed: Record<DialName, string> | null;
   change: (wish: Wish) => void;
 }
 
 /** A choice for each dial. */
-export function DialChoices({ current, wish, change }: Properties) {
+export function DialChoices({ current, wish, previewed, change }: Properties) {
   const regions = useOverview().regions.map((region) => region.name);
   return (
     <div class="choices">
       {DIALS.map(({ name, question, settings, words }) => {
-        const chosen = wish[name] ?? current[name];
+        const chosen = previewed?.[name] ?? wish[name] ?? current[name];
         const offered = [...new Set([current[name], ...settings(regions, current[name]), chosen])].filter(
           (setting) => setting !== "",
         );
         const choose = (setting: string) => {
           const { [name]: _, ...others } = wish;
-          change(setting === current[name] ? others : { ...others, [name]: setting });
+          change(name in wish && setting === current[name] ? others : { ...others, [name]: setting });
         };
         return (
           <label key={name} class={chosen === current[name] ? undefined : "changed"}>

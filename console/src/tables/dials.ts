@@ -102,6 +102,7 @@ const ACK_WORDS: Record<string, string> = {
   local: "The executing region",
   majority: "A majority of regions",
   all: "Every region",
+  "in-sync": "Every node that counts as a copy",
   leases: "Every region with a read lease",
 };
 

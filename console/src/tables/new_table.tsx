@@ -6,18 +6,22 @@ import { link } from "../page.ts";
 import { Refusal } from "../parts/notices.tsx";
 import { collapse, Preview } from "./preview.tsx";
 
-/** Declares a table by a preset; its dials can be turned afterwards. */
+/** Declares a table with the default dials or by a preset; its dials can be turned afterwards. */
 export function NewTable() {
   const { answer, problem } = useAsked<{ presets: Preset[] }>("/v1/presets", 60_000);
   const [name, setName] = useState("");
-  const [preset, setPreset] = useState("crdt");
-  const wish = { name: name.trim(), preset };
+  const [preset, setPreset] = useState<string | null>(null);
+  const wish = { name: name.trim(), ...(preset === null ? {} : { preset }) };
   const dry = useDoing(() => ask<Table>("POST", "/v1/tables?dry_run=true", wish, LONG));
   const create = useDoing(async () => {
     const agreed = dry.result !== null && collapse(dry.result) !== null;
     await ask("POST", "/v1/tables", { ...wish, collapse: agreed }, LONG);
     location.hash = link("tables", wish.name);
   });
+  const choose = (preset: string | null) => {
+    setPreset(preset);
+    dry.clear();
+  };
   const submit = (event: Event) => {
     event.preventDefault();
     void (dry.result === null ? dry.start() : create.start());
@@ -30,7 +34,7 @@ export function NewTable() {
             <a href={link("tables")}>Tables</a>
           </p>
           <h1>New table</h1>
-          <p>Choose the preset that is closest to your needs. You can change every dial later.</p>
+          <p>Keep the default dials, or choose a preset. You can change every dial later.</p>
         </div>
       </div>
       <Refusal problem={problem} />
@@ -54,6 +58,13 @@ export function NewTable() {
         </label>
         <fieldset class="presets">
           <legend>Preset</legend>
+          <label>
+            <input type="radio" name="preset" value="" checked={preset === null} onChange={() => choose(null)} />
+            <span>
+              <b>none</b> The default dials: keys behave as in one Redis, unless the cluster was created as
+              active-active.
+            </span>
+          </label>
           {answer?.presets.map((offer) => (
             <label key={offer.name} title={offer.refusal ?? undefined}>
               <input
@@ -62,10 +73,7 @@ export function NewTable() {
                 value={offer.name}
                 checked={offer.name === preset}
                 disabled={!offer.available}
-                onChange={() => {
-                  setPreset(offer.name);
-                  dry.clear();
-                }}
+                onChange={() => choose(offer.name)}
               />
               <span>
                 <b>{offer.name}</b> {offer.about}. <small>Known from: {offer.known_for}.</small>

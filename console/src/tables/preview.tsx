@@ -3,13 +3,18 @@ import { counted, listed } from "../format.ts";
 import { Prose } from "../parts/prose.tsx";
 import { Promises } from "./promises.tsx";
 
-/** The result of a dry run: the promises that change, and the values and copies that would be given up. */
+/** The result of a dry run: the promises that change, and the guarantees, values and copies that would be given up. */
 export function Preview({ table, before }: { table: Table; before?: Explanation }) {
   const collapsed = collapse(table);
   const removed = table.would_remove_copies_in ?? [];
   return (
     <>
       <Promises explanation={table.explanation} {...(before === undefined ? {} : { before })} />
+      {table.gives_up?.map((loss) => (
+        <p key={loss} class="notice warn">
+          With these dials, {loss}.
+        </p>
+      ))}
       {collapsed !== null && <p class="notice warn">{collapsed}</p>}
       {removed.length > 0 && <p class="notice warn">The copies in {listed(removed)} would be removed.</p>}
       {table.explanation.warnings.map((warning) => (

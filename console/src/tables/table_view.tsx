@@ -119,6 +119,12 @@ function Dials({ table }: { table: Table }) {
           </article>
         ))}
       </section>
+      {table.policy.durability === "auto" && (
+        <p>
+          With <code>durability = auto</code>, this table gets the strongest dials that the cluster allows as it grows
+          or shrinks.
+        </p>
+      )}
       {table.explanation.warnings.map((warning) => (
         <p key={warning} class="notice warn">
           <Prose text={warning} />

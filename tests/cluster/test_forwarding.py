@@ -49,11 +49,14 @@ def test_a_large_reply_is_delivered_or_its_write_has_no_effect(cluster: Cluster)
     home, near = cluster.redis(HOME), cluster.redis(NEAR, socket_timeout=90)
     for _ in range(16):
         home.rpush("jobs:batch", "x" * 1_000_000)
+    transaction = near.pipeline()
+    for _ in range(5):
+        transaction.lrange("jobs:batch", 0, -1)
     with pytest.raises(redis.ResponseError, match="TOOLARGE"):
-        near.lpop("jobs:batch", 16)
+        transaction.delete("jobs:batch").execute()
     assert home.llen("jobs:batch") == 16
-    assert len(near.lpop("jobs:batch", 12)) == 12
-    assert home.llen("jobs:batch") == 4
+    assert len(near.lpop("jobs:batch", 15)) == 15
+    assert home.llen("jobs:batch") == 1
 
 
 @pytest.mark.short

@@ -29,7 +29,7 @@ def users(cluster: Cluster) -> None:
         (SAME_PRIMARY, ["MSET", ONE, "a", OTHER, "b"]),
         (SAME_PRIMARY, ["DEL", f"users:{HOME}:1", f"users:{EAST}:1"]),
         (SAME_PRIMARY, ["EVAL", f"return redis.call('SET', '{OTHER}', 1)", "1", f"users:{WEST}:2"]),
-        ("^CROSSHOME .*tables with a home", ["EVAL", "return redis.call('FLUSHALL')", "0"]),
+        ("^CROSSHOME .*flushes table", ["EVAL", "return redis.call('FLUSHALL')", "0"]),
         ("requires a key in a table with a home", ["WITH", "READ", "strong", "GET", "nowhere:1"]),
     ],
 )

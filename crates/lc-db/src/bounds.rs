@@ -36,7 +36,31 @@ impl Default for Bounds {
     }
 }
 
+/// The limits of a client's node for one reply, which also apply if another node executes the command.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct ReplyLimits {
+    /// As [`Bounds::reply_elements_max`].
+    pub elements_max: usize,
+    /// As [`Bounds::reply_bytes_max`].
+    pub bytes_max: usize,
+}
+
+impl ReplyLimits {
+    /// An upper bound for the encoding of a reply within these limits.
+    pub fn encoded_bytes_max(self) -> usize {
+        self.bytes_max.saturating_add(self.elements_max.saturating_mul(2 * FRAMING_BYTES))
+    }
+}
+
 impl Bounds {
+    pub(crate) fn reply_limits(&self) -> ReplyLimits {
+        ReplyLimits { elements_max: self.reply_elements_max, bytes_max: self.reply_bytes_max }
+    }
+
+    pub(crate) fn with_reply_limits(self, limits: ReplyLimits) -> Bounds {
+        Bounds { reply_elements_max: limits.elements_max, reply_bytes_max: limits.bytes_max, ..self }
+    }
+
     /// Refuses a reply that is too large.
     #[inline]
     pub fn check(&self, reply: &Reply) -> Result<(), Error> {
@@ -68,6 +92,11 @@ impl Capacity {
     /// The budget for one entry, which will contain every gathered piece.
     pub fn for_entry() -> Capacity {
         Capacity { elements: Cell::new(usize::MAX), bytes: Cell::new(limits::ENTRY_BYTES_MAX), reply: None }
+    }
+
+    /// The limits of the reply that this budget is for.
+    pub(crate) fn bounds(&self) -> Option<Bounds> {
+        self.reply
     }
 
     /// The limits for one page of a scan, in elements and bytes. They leave space for the last element, because a full

@@ -3,6 +3,7 @@
 //! A Redis [`Session`](crate::Session) has a caller, and adds the rules of its commands. Other protocols and internal tasks
 //! start at [`Caller::read`] and [`Caller::write`]. After [`Error::Later`] they make the same call again.
 
+mod barrier;
 mod identity;
 
 use bytes::Bytes;
@@ -19,6 +20,7 @@ use crate::{
     AckRequirement, Beyond, ConsistencyOverride, Error, Forwardable, Host, Ownership, ReadRequirement, RecordAccess,
     Reply, Txn, View, held_here, primary_of,
 };
+use barrier::Barrier;
 use identity::Identity;
 
 /// One client. The default is the default user.
@@ -38,6 +40,8 @@ pub struct Caller {
     /// Further entries that quorum reads showed; later reads must include them.
     pub(crate) glimpsed: VersionVector,
     pub(crate) routing: ForwardingState,
+    /// Set from the start of the current operation's read barrier to the end of that operation.
+    pub(crate) barrier: Option<Barrier>,
 }
 
 /// The access that an operation declares. Rights, placement, dials and the audit log go by it.

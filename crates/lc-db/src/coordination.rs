@@ -141,6 +141,26 @@ pub(crate) fn check_undeclared(view: &View<'_>, keys: &[&[u8]], declared: &[&[u8
     view.check_readable(keys)
 }
 
+/// Whether the node that executes a command on the key `named` may also use `key`, which is in another table.
+pub(crate) fn is_routed_with(tables: &Tables, key: &[u8], named: &[u8]) -> bool {
+    is_covered_by(tables, key, named)
+        && tables.primary(key) == tables.primary(named)
+        // The new primary may still lack the table's last writes.
+        && !tables.homes().moving.contains_key(&tables.of_key(key).name)
+}
+
+/// Whether two keys have the same home, and the dials of `named` promise all that those of `key` do.
+pub(crate) fn is_covered_by(tables: &Tables, key: &[u8], named: &[u8]) -> bool {
+    let (table, other) = (tables.of_key(key), tables.of_key(named));
+    let (policy, covering) = (&table.policy, &other.policy);
+    (policy.ack, policy.consensus, policy.failover.is_auto())
+        == (covering.ack, covering.consensus, covering.failover.is_auto())
+        && (policy.read == covering.read || covering.read == Read::Strong)
+        && (&policy.placement, &table.target) == (&covering.placement, &other.target)
+        && (policy.placement == Placement::Everywhere || policy.residency == covering.residency)
+        && tables.declared_home(key).is_some_and(|home| tables.declared_home(named) == Some(home))
+}
+
 /// Keys whose primary is changing do not count.
 fn have_several_primaries(tables: &Tables, keys: &[&[u8]]) -> bool {
     let primaries = keys.iter().filter_map(|key| tables.primary(key).ok());

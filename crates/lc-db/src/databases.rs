@@ -16,6 +16,7 @@ use crate::commands::keyspace::rename;
 use crate::commands::scripts::{eval, fcall, function};
 use crate::commands::server::memory;
 use crate::commands::transactions::conditional;
+use crate::keyless::{Scope, has_stand_ins};
 use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View, check_clears};
 
 /// A command as it runs on the keys of a table.
@@ -256,6 +257,9 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
         return Err(Error::Syntax);
     }
     let of_database = number_of(args[0]);
+    if is_flushed_in_one_entry(txn, Scope::Prefix(args[0]))? {
+        return txn.in_scope(1 << of_database, |txn| delete_keys(txn, Some(of_database)));
+    }
     if of_database == 0 && txn.part().is_none() && !txn.in_scope(0, |txn| has_other_databases(txn))? {
         // The other databases have to stay empty until the write is committed.
         txn.in_scope(!1, |_| ());
@@ -268,10 +272,22 @@ fn flush(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
 
 /// Removes the keys of all databases.
 pub(crate) fn flush_all(txn: &mut Txn<'_>) -> Result<Reply, Error> {
-    if txn.part().is_none() && function::clear_all_other_keys(txn)? {
+    if !is_flushed_in_one_entry(txn, Scope::AllDatabases)?
+        && txn.part().is_none()
+        && function::clear_all_other_keys(txn)?
+    {
         return Ok(Reply::OK);
     }
     txn.in_scope(u16::MAX, |txn| delete_keys(txn, None))
+}
+
+/// Whether this is a flush in a transaction or script while tables have homes. It names each key that it deletes, because
+/// a failover discards the writes of a table by their keys.
+fn is_flushed_in_one_entry(txn: &Txn<'_>, scope: Scope<'_>) -> Result<bool, Error> {
+    match txn.tables().filter(|tables| has_stand_ins(tables) && !txn.runs_alone()) {
+        Some(tables) => txn.check_flushes(tables, scope).map(|()| true),
+        None => Ok(false),
+    }
 }
 
 /// `None` stands for all databases.
@@ -296,6 +312,11 @@ fn delete_keys(txn: &mut Txn<'_>, of_database: Option<u8>) -> Result<Reply, Erro
     })?;
     for key in keys {
         txn.delete(&key)?;
+    }
+    if next.is_some() && !txn.runs_alone() {
+        return Err(Error::caller(
+            "the flush deletes too many keys for one write; send it outside of a transaction or script",
+        ));
     }
     next.map_or(Ok(()), |next| txn.go_on_with(next))?;
     Ok(Reply::OK)

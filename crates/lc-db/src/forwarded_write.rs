@@ -10,12 +10,15 @@ use lc_policy::{Ack, NoHome, Primary, Tables};
 
 use crate::across::{Foreign, Role, Step, Watched};
 use crate::command_spec::{Group, Run};
+use crate::commands::keyspace::dbsize;
 use crate::consistency::{AckRequirement, ConsistencyOverride, Dials, keys_of};
 use crate::coordination::{Isolation, fail_over_separately, needs_coordinator, needs_read_locks, obstacle};
 use crate::reply_scope::{reply_key, unlisted};
 use crate::request_id::{RequestId, earlier_reply, run_once, run_queue_once};
 use crate::session::{FORWARDED, Queued};
-use crate::{Capacity, Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, Txn, View, commands};
+use crate::{
+    Capacity, Error, Expiry, ForwardedCommands, LockMode, LockRequest, Lookups, Reply, ReplyLimits, Txn, View, commands,
+};
 
 /// One write, as it is forwarded to the primary.
 #[derive(Clone, PartialEq, Debug, Default)]
@@ -42,12 +45,21 @@ pub struct ForwardedWrite {
     pub lock: Option<Box<LockRequest>>,
     /// Set if it belongs to a transaction across shards.
     pub across: Option<Box<Role>>,
+    /// Keys that stand for the tables which its commands use without naming a key. It is routed as if it read them.
+    pub stand_ins: Vec<Bytes>,
+    /// Set if the sender takes a reply in several frames. Otherwise the reply must fit one.
+    pub reply_limits: Option<ReplyLimits>,
 }
 
 impl ForwardedWrite {
     /// Whether it is a transaction whose keys may be in other shards. Its anchor is none of its keys.
     pub fn spans_shards(&self) -> bool {
         matches!(self.across.as_deref(), Some(Role::Transaction(_)))
+    }
+
+    /// Whether it only asks for the entries that the primary of its stand-ins has applied.
+    pub fn is_barrier(&self) -> bool {
+        self.commands.is_empty() && !self.stand_ins.is_empty()
     }
 
     /// The step of such a transaction that it carries.
@@ -91,11 +103,12 @@ impl ForwardedWrite {
         keys
     }
 
-    /// The keys that are watched or to be locked.
+    /// The keys that are watched, to be locked, or stand-ins.
     pub fn other_keys(&self) -> impl Iterator<Item = &[u8]> {
         let watched = self.watched.iter().map(|(key, _)| key.as_ref());
         let watched = watched.chain(self.watched_across().iter().map(|it| it.key.as_ref()));
         watched
+            .chain(self.stand_ins.iter().map(AsRef::as_ref))
             .chain(self.step().map(Step::key))
             .chain(self.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.as_ref()))
     }
@@ -110,6 +123,7 @@ impl ForwardedWrite {
         let watched = self.watched.iter().map(|(key, _)| (key.clone(), LockMode::Shared));
         let mut modes: BTreeMap<Bytes, LockMode> = watched.collect();
         modes.extend(self.watched_across().iter().map(|it| (it.key.clone(), LockMode::Shared)));
+        modes.extend(self.stand_ins.iter().map(|key| (key.clone(), LockMode::Shared)));
         if let Some(Step::Await(key)) = self.step() {
             modes.insert(key.clone(), LockMode::Shared);
         }
@@ -227,9 +241,14 @@ impl ForwardedWrite {
         let queue = self.commands.iter().map(|words| queued(words)).collect::<Result<Vec<_>, Error>>()?;
         if let Some(tables) = txn.tables().filter(|tables| !tables.restricted().is_empty()) {
             // Watched keys do not count: the client's region need not hold them.
-            txn.reply_scope.unlisted = unlisted(tables, &self.commands.keys());
+            let mut used = self.commands.keys();
+            used.extend(self.stand_ins.iter().map(AsRef::<[u8]>::as_ref));
+            txn.reply_scope.unlisted = unlisted(tables, &used);
             txn.reply_scope.is_unstorable = reply_key(tables, &self.keys()).is_none();
         }
+        txn.stand_ins.clone_from(&self.stand_ins);
+        let bounds = self.reply_limits.map(|limits| txn.bounds().with_reply_limits(limits));
+        bounds.into_iter().for_each(|bounds| txn.bound(bounds));
         let id = self.id.as_deref().map(|id| RequestId { id, is_limited: self.is_limited });
         if !self.is_transaction {
             let [Queued { command, args, .. }] = queue.as_slice() else { return Err(Error::Syntax) };
@@ -242,7 +261,8 @@ impl ForwardedWrite {
         if self.is_read() {
             txn.isolation = Isolation::Strong;
         }
-        let replies = run_queue_once(txn, id, &queue, &Capacity::for_reply(FORWARDED), &mut Lookups::default())?;
+        let capacity = Capacity::for_reply(bounds.unwrap_or(FORWARDED));
+        let replies = run_queue_once(txn, id, &queue, &capacity, &mut Lookups::default())?;
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))
     }
 
@@ -328,7 +348,8 @@ const REPEATED_MS: u64 = 7 * 24 * 3_600_000;
 const KEPT_BYTES_MAX: usize = 64 << 10;
 
 fn only_reads(words: &[Bytes]) -> bool {
-    words.first().and_then(|name| commands::find(name)).is_some_and(|command| matches!(command.run, Run::Read(_)))
+    let command = words.first().and_then(|name| commands::find(name));
+    command.is_some_and(|command| matches!(dbsize::as_read(command).run, Run::Read(_)))
 }
 
 fn queued(words: &[Bytes]) -> Result<Queued, Error> {
@@ -428,7 +449,7 @@ pub fn check_clears(tables: &Tables) -> Result<(), Error> {
         false => Ok(()),
         true => Err(Error::CrossHome(
             "the cluster has tables with a home, so a flush takes several writes; send it outside of a transaction or \
-                script, once every node runs a release with format level 13"
+                script, or upgrade every node"
                 .to_owned(),
         )),
     }

@@ -35,6 +35,7 @@ mod hyperloglog;
 mod import_records;
 pub mod json;
 mod key_list;
+mod keyless;
 mod lists;
 mod locks;
 pub mod merge_functions;
@@ -69,7 +70,7 @@ mod versioned_maps;
 mod view;
 
 pub use access_notes::{AccessNotes, SCRIPT_ACCESS, ScriptAccess, TableAccess};
-pub use bounds::{Bounds, Capacity};
+pub use bounds::{Bounds, Capacity, ReplyLimits};
 pub use caller::{Caller, Operation};
 pub use channel_scope::tables_named_by;
 pub use command_spec::{Arity, Command, Group, KeySpec, Run};

@@ -56,6 +56,9 @@ pub(crate) fn run_once(
     run: impl FnOnce(&mut Txn<'_>) -> Result<Reply, Error>,
 ) -> Result<Reply, Error> {
     let is_stored = id.is_some() || txn.reply_scope.is_retry;
+    let stand_ins = if is_stored && keys.is_empty() { txn.stand_ins.clone() } else { Vec::new() };
+    let stand_ins: Vec<&[u8]> = stand_ins.iter().map(AsRef::as_ref).collect();
+    let keys = if keys.is_empty() { &stand_ins } else { keys };
     let Some(&(mut key)) = keys.first().filter(|_| is_stored) else { return run(txn) };
     if let Some(tables) = txn.tables() {
         let narrowest = reply_key(tables, keys);

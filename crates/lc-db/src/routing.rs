@@ -3,7 +3,7 @@
 //! A forwarded command returns [`Error::Later`], and its connection executes it again once the outcome is there. [`ForwardingState`]
 //! keeps what must survive between these executions. It knows nothing of Redis commands.
 
-use lc_core::VersionVector;
+use lc_core::{Level, VersionVector};
 
 use crate::consistency::AckRequirement;
 use crate::forwarded_write::{again_for, goes_elsewhere};
@@ -38,6 +38,15 @@ pub struct Forwardable {
     pub write: ForwardedWrite,
     /// How long it may wait for its primary.
     pub wait_ms: u64,
+}
+
+impl Forwardable {
+    /// Lets the reply be as large as one that this node makes itself.
+    fn for_client_of(mut self, engine: &dyn RecordAccess) -> Forwardable {
+        let has_parts = engine.tables().level() >= Level::SAFE_DEFAULTS;
+        self.write.reply_limits = has_parts.then(|| engine.host().bounds().reply_limits());
+        self
+    }
 }
 
 impl ForwardingState {
@@ -149,6 +158,7 @@ impl ForwardingState {
         write: Forwardable,
         seen: &mut VersionVector,
     ) -> Result<Option<Reply>, Error> {
+        let write = write.for_client_of(engine);
         let outcome = engine.forward(write);
         if outcome == Err(Error::Later) {
             self.phase = Phase::Forwarded;
@@ -159,6 +169,7 @@ impl ForwardingState {
 
     /// Forwards the next write of a pipeline before its turn. False: neither it nor any write behind it may be sent yet.
     pub(crate) fn forward_ahead(&mut self, engine: &mut dyn RecordAccess, write: Forwardable) -> bool {
+        let write = write.for_client_of(engine);
         let is_sent = engine.forward_ahead(write);
         self.ahead += usize::from(is_sent);
         is_sent

@@ -5,6 +5,7 @@ mod across;
 mod engine;
 mod flushing;
 mod forwarding;
+mod keyless;
 mod outside;
 pub(crate) mod request_options;
 mod sampler;
@@ -25,9 +26,11 @@ use lc_policy::{Read, Tables};
 use crate::arguments::{Args, is};
 use crate::channel_scope::literal_prefix;
 use crate::command_spec::{Command, Run};
+use crate::commands::keyspace::dbsize;
 use crate::consistency::{Dials, ReadRequirement, Work, held_here};
 use crate::coordination::Isolation;
 use crate::databases::{self, Named};
+use crate::keyless::Keyless;
 use crate::{Arity, Bounds, Caller, Capacity, Error, Lookups, Message, Reply, Topic, Txn, View, commands};
 
 use crate::forwarded_write::{ForwardedWrite, check_clears};
@@ -116,6 +119,9 @@ pub struct Session {
     waiting: Option<Waiting>,
     /// The command is a flush that takes several writes.
     flush: Option<Box<flushing::Flush>>,
+    /// Those of the current command, see [`ForwardedWrite::stand_ins`].
+    stand_ins: Vec<Bytes>,
+    next_page: Option<Box<keyless::NextPage>>,
     /// The selected database.
     database: u8,
     /// The database whose keys the next command names: within `MULTI` one that a queued `SELECT` will select.
@@ -210,7 +216,10 @@ impl Session {
         });
         let is_later = matches!(reply, Reply::Error(Error::Later));
         self.caller.is_repeated = is_later;
-        self.sharding.across.command.take_if(|_| !is_later);
+        if !is_later {
+            (self.sharding.across.command, self.caller.barrier) = (None, None);
+            self.stand_ins.clear();
+        }
         if is_later || !self.caller.routing.is_idle() {
             self.caller.routing.end(is_later);
         }
@@ -328,7 +337,7 @@ impl Session {
                 run(self, engine.host(), args)
             }
             _ if self.queue.is_some() => self.enqueue(command, args),
-            Run::Session(_) if command.name == "dbsize" => count_keys(engine),
+            Run::Session(_) if command.name == "dbsize" => self.count_keys(engine),
             Run::Session(run) => run(self, engine.host(), args),
             _ if self.is_across() => self.run_across(command, args, engine),
             _ if commands::may_block(command, args) => self.run_or_wait(command, args, engine),
@@ -457,7 +466,10 @@ impl Session {
         if let Some(sought) = sought(command, args) {
             held_here(&engine.tables(), engine.region(), &[sought])?;
         }
-        self.run_with_dials((command, args), &keys, &dials, engine)
+        match Keyless::of(command, args) {
+            Some(keyless) => self.run_keyless((command, args), keyless, (&keys, dials), engine),
+            None => self.run_with_dials((command, args), &keys, &dials, engine),
+        }
     }
 
     /// Runs a read or a write of keys that this region stores.
@@ -468,7 +480,7 @@ impl Session {
         dials: &Dials,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        let bounds = engine.host().bounds();
+        let (bounds, stand_ins) = (engine.host().bounds(), self.stand_ins.clone());
         match command.run {
             Run::Write(run) => {
                 if command.name == "flushall" {
@@ -480,6 +492,7 @@ impl Session {
                 let write = &mut |txn: &mut Txn<'_>| {
                     txn.bound(bounds);
                     txn.run_alone();
+                    txn.stand_ins.clone_from(&stand_ins);
                     let run = |txn: &mut Txn<'_>| txn.execute(command, args, run);
                     counted_write(txn, &mut beside, |txn| run_once(txn, once, &[(command, args)], keys, run))
                 };
@@ -493,13 +506,19 @@ impl Session {
                     }
                     None => forwarded(command, args),
                 };
-                let for_primary =
-                    || forwardable(ForwardedWrite { ack, id: id.clone(), is_limited, ..commands() }, wait_ms);
+                let for_primary = || {
+                    let (id, stand_ins) = (id.clone(), stand_ins.clone());
+                    forwardable(ForwardedWrite { ack, id, is_limited, stand_ins, ..commands() }, wait_ms)
+                };
                 let outcome = self.caller.write_by_dials(engine, (keys, dials), write, &for_primary);
                 self.keep(beside, engine, outcome.is_ok());
                 outcome
             }
             Run::Read(run) => {
+                let run = |view: &View<'_>, args: Args<'_>| match stand_ins.is_empty() {
+                    true => run(view, args),
+                    false => run(&view.with_stand_ins(&stand_ins), args),
+                };
                 let complete = |requirement: ReadRequirement| requirement.into_read(command, args);
                 if let Some(reply) = self.caller.prepare_read(engine, (keys, dials), &complete)? {
                     return Ok(reply);
@@ -635,13 +654,17 @@ pub fn may_answer(work: &Work, tables: &Tables, region: &str) -> Result<(), Erro
 /// Runs a reading command for another region. That region checks whether its dials allow it.
 pub fn read_command(words: &[&[u8]], view: &View<'_>) -> Result<Reply, Error> {
     let (name, args) = words.split_first().ok_or(Error::Syntax)?;
-    let command = commands::offered(name, args)?;
-    match command.run {
+    read_within(commands::offered(name, args)?, args, view, FORWARDED)
+}
+
+/// Runs a reading command of another region or of a script.
+pub(crate) fn read_within(command: &Command, args: Args<'_>, view: &View<'_>, bounds: Bounds) -> Result<Reply, Error> {
+    match dbsize::as_read(command).run {
         _ if !command.arity.allows(args.len()) => Err(Error::Arity(command.name.into())),
         _ if view.attempt().is_none() && view.first_locked_across(&commands::keys_of(command, args), 0)?.is_some() => {
             Err(lc_crdt::RowError::Locked.into())
         }
-        Run::Read(run) => bounded(view, FORWARDED, |view| run(view, args)),
+        Run::Read(run) => bounded(view, bounds, |view| run(view, args)),
         _ => Err(Error::caller(format!("'{}' cannot be forwarded to another region", command.name))),
     }
 }
@@ -692,11 +715,3 @@ pub(crate) const FORWARDED: Bounds = Bounds {
     reply_bytes_max: ENTRY_BYTES_MAX - (2 << 20),
     copy_entry_bytes: COPY_ENTRY_BYTES,
 };
-
-/// `DBSIZE`. It is a read if the count may depend on uncommitted writes, or is not known yet.
-fn count_keys(engine: &mut dyn Engine) -> Result<Reply, Error> {
-    match engine.host().key_count().filter(|_| !engine.tables().has_primaries()) {
-        Some(count) => Ok(Reply::Int(count as i64)),
-        None => engine.read(&[], &mut |view| view.key_count(0).map(|count| Reply::Int(count as i64))),
-    }
-}

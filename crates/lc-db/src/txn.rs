@@ -10,11 +10,12 @@ use lc_crdt::{
     Added, Address, Cell, ElementReset, EvictionMarker, Head, Kind, Merge, Number, Op, PlainString, Reset, Rows, Stamp,
     StoredHead, Visible, apply_op, head_of, head_span,
 };
-use lc_policy::{Tables, table_of};
+use lc_policy::{Primary, Tables, table_of};
 
 use crate::arguments::float;
 use crate::coordination::Isolation;
 use crate::forwarded_write::kept;
+use crate::keyless::{FLUSHED_APART, Scope};
 use crate::quotas::QuotaContext;
 use crate::reply_scope::ReplyScope;
 use crate::view::text_of;
@@ -66,6 +67,8 @@ pub struct Txn<'a> {
     /// True if any table has ever had a restricted placement.
     pub(crate) has_placements: bool,
     pub(crate) reply_scope: ReplyScope,
+    /// See [`crate::ForwardedWrite::stand_ins`].
+    pub(crate) stand_ins: Vec<Bytes>,
     /// Set if this is a transaction over several primaries.
     attempt: Option<Box<AttemptId>>,
     pub(crate) isolation: Isolation,
@@ -119,6 +122,7 @@ impl<'a> Txn<'a> {
             region: "",
             has_placements: false,
             reply_scope: ReplyScope::default(),
+            stand_ins: Vec::new(),
             attempt: None,
             isolation: Isolation::Write,
             key_uses: None,
@@ -185,6 +189,18 @@ impl<'a> Txn<'a> {
         self.tables
     }
 
+    /// Fails unless this node can delete every key of a scope with this entry, although tables have homes.
+    pub(crate) fn check_flushes(&self, tables: &Tables, scope: Scope<'_>) -> Result<(), Error> {
+        let shares = scope.flushed_shares(tables, self.region)?;
+        match crate::primary_of(tables, &shares.iter().map(AsRef::as_ref).collect::<Vec<&[u8]>>())? {
+            Primary::Node(node, _) if node != self.stamp.dot.replica.node() => {
+                Err(Error::CrossHome(FLUSHED_APART.to_owned()))
+            }
+            Primary::Changing => Err(Error::NoHome("the primary is changing; nothing was deleted, retry".to_owned())),
+            Primary::Node(..) | Primary::Anybody => Ok(()),
+        }
+    }
+
     /// Whether the writer is in a remote region.
     pub(crate) fn is_in_remote_region(&self) -> bool {
         self.catalogue.is_some_and(|tables| tables.remotes().contains_key(&self.stamp().dot.replica.node()))
@@ -214,7 +230,7 @@ impl<'a> Txn<'a> {
         let view = view.with_quotas(self.quotas);
         match self.tables {
             Some(tables) => {
-                let view = view.under(tables).unlisting(&self.reply_scope.unlisted);
+                let view = view.under(tables).unlisting(&self.reply_scope.unlisted).routed_by(&self.stand_ins);
                 view.in_attempt(self.attempt.as_deref()).isolated(self.isolation)
             }
             None => view,

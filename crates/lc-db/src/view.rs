@@ -12,7 +12,7 @@ use lc_crdt::{
 
 use lc_policy::{KeyClass, Tables, client_key};
 
-use crate::coordination::Isolation;
+use crate::coordination::{Isolation, is_routed_with};
 use crate::quotas::QuotaContext;
 use crate::{AttemptId, Capacity, Error, VersionedMaps};
 
@@ -51,6 +51,8 @@ pub struct View<'a> {
     tables: Option<&'a Tables>,
     /// Tables whose keys are left out of key listings.
     unlisted: &'a [String],
+    /// See [`crate::ForwardedWrite::stand_ins`].
+    stand_ins: &'a [Bytes],
     /// The budget for gathered data; `None`: the caller limits it.
     capacity: Option<&'a Capacity>,
     beyond: Option<Box<Beyond>>,
@@ -97,6 +99,7 @@ impl<'a> View<'a> {
             random: StdCell::new(seed),
             tables: None,
             unlisted: &[],
+            stand_ins: &[],
             capacity: None,
             beyond: None,
             attempt: None,
@@ -149,9 +152,28 @@ impl<'a> View<'a> {
     /// The same view, whose key listings leave out the tables with these names.
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        let View { tables, capacity, attempt, isolation, quotas, maps, .. } = *self;
+        let View { tables, stand_ins, capacity, attempt, isolation, quotas, maps, .. } = *self;
         let new = View::new(self.rows, self.now_ms, 0);
-        View { random, tables, unlisted, capacity, attempt, isolation, quotas, maps, ..new }
+        View { random, tables, unlisted, stand_ins, capacity, attempt, isolation, quotas, maps, ..new }
+    }
+
+    /// Sets the stand-ins by which the command was routed.
+    pub(crate) fn routed_by(self, stand_ins: &'a [Bytes]) -> View<'a> {
+        View { stand_ins, ..self }
+    }
+
+    pub(crate) fn stand_ins(&self) -> &'a [Bytes] {
+        self.stand_ins
+    }
+
+    /// The same view for a command that was routed by these stand-ins.
+    pub(crate) fn with_stand_ins<'b>(&'b self, stand_ins: &'b [Bytes]) -> View<'b> {
+        self.leaving_out(self.unlisted).routed_by(stand_ins)
+    }
+
+    /// The limits of the reply that is being gathered.
+    pub(crate) fn reply_bounds(&self) -> Option<crate::Bounds> {
+        self.capacity?.bounds()
     }
 
     /// Sets how current the values must be.
@@ -217,12 +239,16 @@ impl<'a> View<'a> {
         self.capacity.map_or(Ok(()), |capacity| capacity.take(bytes))
     }
 
-    /// The table with dials of its own that one of these keys belongs to, unless a key of it is among `named`, for which its dials were looked at.
+    /// The table of the first key that a command may not use if it was routed by the keys `named`: the table has dials
+    /// of its own, and those of no named key cover them.
     pub(crate) fn table_beyond(&self, keys: &[&[u8]], named: &[&[u8]]) -> Option<&'a str> {
         let tables = self.tables?;
         let is_known = |key: &&&[u8]| {
             let table = tables.of_key(key);
-            table.is_plain() || named.iter().any(|named| tables.of_key(named).name == table.name)
+            table.is_plain()
+                || named
+                    .iter()
+                    .any(|named| tables.of_key(named).name == table.name || is_routed_with(tables, key, named))
         };
         keys.iter().find(|key| !is_known(key)).map(|key| tables.of_key(key).name.as_str())
     }
@@ -305,20 +331,21 @@ impl<'a> View<'a> {
     }
 
     /// A number that stands for the state of a key: equal wherever the key has the same rows. 0: the key does not exist or has ended.
-    /// It reads all the key's elements.
+    /// It reads all the key's elements, unless they exceed an entry. Then the state is that of the head alone, and only
+    /// the primary's record of recent writes shows a change of an element.
     pub fn key_state(&self, key: &[u8]) -> Result<u128, Error> {
         let head = View::new(self.rows, self.now_ms, 0).head(key)?;
         if head.is_none() {
             return Ok(0);
         }
-        let rows = KeyRows::read(self.rows, key, ENTRY_BYTES_MAX).map_err(|error| match error {
-            lc_crdt::ReadError::Rows(error) => Error::Rows(error),
-            lc_crdt::ReadError::TooLarge { bytes_max } => {
-                Error::caller(format!("a key with a home cannot be watched if it is larger than {bytes_max} bytes"))
-            }
-        })?;
         let mut bytes = Vec::new();
-        rows.encode(&mut bytes);
+        match KeyRows::read(self.rows, key, ENTRY_BYTES_MAX) {
+            Ok(rows) => rows.encode(&mut bytes),
+            Err(lc_crdt::ReadError::TooLarge { .. }) => {
+                bytes.extend(self.rows.get(&head_row(key))?.unwrap_or_default())
+            }
+            Err(lc_crdt::ReadError::Rows(error)) => return Err(Error::Rows(error)),
+        }
         let mut digest = Digest::default();
         digest.replace(key, None, Some(&bytes));
         Ok(digest.0.max(1))

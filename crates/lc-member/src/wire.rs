@@ -31,7 +31,7 @@ use crate::{Label, LeaseHeartbeat, UnreplicatedTable};
 
 pub use cache_wire::CacheReport;
 pub use commit_wire::{CommitReport, CommitRule, ReadGrant};
-pub use forwarding_wire::{Forwarding, Target};
+pub use forwarding_wire::{Forwarding, ReplyPart, Target};
 
 /// Largest frame that a member sends: a batch that ends in one entry at its largest, with lengths.
 pub const MAX_FRAME_BYTES: usize = limits::ENTRY_BYTES_MAX + (1 << 20);

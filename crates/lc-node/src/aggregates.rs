@@ -8,13 +8,13 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_catalogue::{Catalogue, Change, Report, ReportChange, ReportDefinition, ReportResult};
 use lc_crdt::Kind;
-use lc_db::{Error, Reply, View};
+use lc_db::{Caller, Error, Reply, View};
 use lc_policy::{Table, Tables};
 use serde_json::Value;
 
 use self::tally::Tally;
-use crate::Node;
 use crate::admin::Refusal;
+use crate::{ClientInfo, Node};
 
 /// Computes the results that are due, until the node stops.
 pub(crate) async fn follow(node: Arc<Node>) {
@@ -53,13 +53,14 @@ fn is_my_turn(node: &Node, catalogue: &Catalogue, report: &Report, table: &Table
     rank.is_some_and(|rank| node.right_ms() >= report.due_ms(&table.name).saturating_add(rank as u64 * STEP_IN_MS))
 }
 
-async fn compute(node: &Node, name: &str, table: &Table) -> Result<(), Refusal> {
+async fn compute(node: &Arc<Node>, name: &str, table: &Table) -> Result<(), Refusal> {
     // An isolated node could not publish, and another node may have published meanwhile.
     node.control_plane.group().read_barrier().await.map_err(Refusal::of_group)?;
     let catalogue = node.control_plane.catalogue();
     let Some(report) = catalogue.reports().get(name).filter(|it| is_my_turn(node, &catalogue, it, table)) else {
         return Ok(());
     };
+    catch_up(node, &table.name).await.map_err(|error| Refusal::unavailable(error.to_string()))?;
     let _counting = node.erasing.reports.lock().await;
     let tally = scan(node, &report.definition, &table.name).await?;
     let (requested_ms, region) = (report.requested_ms, node.config.region.clone());
@@ -71,6 +72,12 @@ async fn compute(node: &Node, name: &str, table: &Table) -> Result<(), Refusal> 
         }
         outcome => outcome,
     }
+}
+
+/// Waits until this node has every acknowledged write of a table with strong reads.
+async fn catch_up(node: &Arc<Node>, table: &str) -> Result<(), Error> {
+    let mut connection = node.connect(ClientInfo { address: "report".to_owned(), ..ClientInfo::default() });
+    connection.perform(&mut Caller::unaudited(), |caller, engine| caller.catch_up_on(engine, table)).await
 }
 
 /// Reads the table in short steps, so that clients are served in between. Each record is read once.

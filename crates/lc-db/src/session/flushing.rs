@@ -13,6 +13,7 @@ use super::{Engine, Session, refs};
 use crate::arguments::{Args, database, int, is};
 use crate::databases::{number_of, prefix};
 use crate::forwarded_write::awaits_regions;
+use crate::keyless::Scope;
 use crate::{Arity, Command, Error, Group, KeySpec, ReadRequirement, Reply, Run, Txn, held_here};
 
 /// Deletes the next keys of the shares that its keys stand for. The reply is the next cursor, or 0 at the end.
@@ -149,12 +150,7 @@ fn share_keys(tables: &Tables, database: Option<u8>) -> Vec<Vec<u8>> {
 
 /// The tables that can have keys of the database.
 fn tables_of(tables: &Tables, database: Option<u8>) -> impl Iterator<Item = &Table> {
-    let has_keys = move |table: &&Table| match database {
-        None => true,
-        Some(0) => number_of(format!("{}:", table.name).as_bytes()) == 0 || table.policy.hash_tags,
-        Some(number) => tables.of_key(prefix(number)).name == table.name,
-    };
-    tables.iter().map(AsRef::as_ref).filter(has_keys)
+    database.map_or(Scope::AllDatabases, |number| Scope::Prefix(prefix(number))).tables(tables)
 }
 
 /// Whether one write can delete the keys of both shares, with the acknowledgements that each requires.

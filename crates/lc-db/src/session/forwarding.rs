@@ -69,14 +69,17 @@ impl Session {
     ) -> Result<Option<Reply>, Error> {
         self.usual = false;
         let (id, is_limited) = (self.caller.request_id.clone(), self.has_limited_id(engine));
-        let write = forwardable(ForwardedWrite { ack: self.caller.levels().ack, id, is_limited, ..write }, wait_ms)?;
+        let (ack, stand_ins) = (self.caller.levels().ack, self.stand_ins.clone());
+        let write = forwardable(ForwardedWrite { ack, id, is_limited, stand_ins, ..write }, wait_ms)?;
         self.caller.routing.forward(engine, write, &mut self.caller.required)
     }
 
     /// Whether the last command waits for another node's decision, so that the ones behind it in a pipeline can be sent after it with
     /// [`Session::forward_ahead`].
     pub fn can_forward_ahead(&self) -> bool {
-        self.caller.routing.can_forward_ahead() && self.waiting.is_none()
+        // These commands continue after the answer, and must not see the writes behind them.
+        let continues = self.waiting.is_some() || self.flush.is_some() || self.caller.barrier.is_some();
+        self.caller.routing.can_forward_ahead() && !continues
     }
 
     /// Forwards the next command of a pipeline too, if its primary is another node. Its reply comes when it is
@@ -176,7 +179,8 @@ impl Session {
         let queue = self.queue.iter().flatten().filter(|queued| is_of_records(queued));
         let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
         let (id, is_limited) = (self.caller.request_id.clone(), self.has_limited_id(engine));
-        ForwardedWrite { commands: commands.into(), is_transaction: !self.is_one_command, id, is_limited, ..watching }
+        let (is_transaction, stand_ins) = (!self.is_one_command, self.stand_ins.clone());
+        ForwardedWrite { commands: commands.into(), is_transaction, id, is_limited, stand_ins, ..watching }
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.

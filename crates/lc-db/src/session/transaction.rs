@@ -11,6 +11,7 @@ use super::watching::Confirmation;
 use super::{Session, bounded, counted, publish_all, refs};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group, Run};
+use crate::commands::keyspace::dbsize;
 use crate::commands::pubsub::publish::message;
 use crate::consistency::{AckRequirement, Dials};
 use crate::coordination::Isolation;
@@ -62,7 +63,7 @@ pub(crate) fn run_one(
     }
     txn.reply_scope.has_undeclared_keys |=
         txn.reply_scope.is_stored && matches!(command.name, "sort" | "sort_ro" | "keys" | "scan" | "randomkey");
-    match command.run {
+    match dbsize::as_read(command).run {
         Run::Read(run) => {
             txn.reply_scope.has_undeclared_keys |= command.group == crate::Group::Scripts;
             txn.note_key_uses(command, args, false);
@@ -78,10 +79,6 @@ pub(crate) fn run_one(
                 Err(error) if txn.op_count() > before => Err(error),
                 outcome => reply_of(outcome),
             }
-        }
-        // DBSIZE counts the keys after the preceding commands, not after the whole transaction.
-        Run::Session(_) if command.name == "dbsize" => {
-            txn.view().key_count(0).map(|count| Some(Reply::Int(count as i64)))
         }
         Run::Session(_) | Run::Transaction(_) => Ok(None),
     }
@@ -259,7 +256,9 @@ impl Session {
         for queued in queue {
             keys.extend(commands::keys_of(queued.command, &refs(&queued.args)).into_iter().map(Bytes::copy_from_slice));
         }
-        let keys: Vec<&[u8]> = keys.iter().map(AsRef::as_ref).collect();
+        self.route_keyless_queue(engine, &refs(&keys))?;
+        keys.extend_from_slice(&self.stand_ins);
+        let keys = refs(&keys);
         let dials = match self.caller.dials(engine, &keys) {
             Err(Error::Elsewhere { .. }) if !self.caller.routing.may_have_run() => {
                 return self.exec_outside(engine).map(Prepared::Done);
@@ -358,11 +357,13 @@ impl Session {
         let id = self.caller.request_id.as_deref().map(|id| RequestId { id, is_limited });
         let alone = queue.first().filter(|_| self.is_one_command).map(|queued| ForwardedWrite {
             id: self.caller.request_id.clone(),
+            stand_ins: self.stand_ins.clone(),
             ..forwarded(queued.command, &refs(&queued.args))
         });
         let outcome = engine.write_if_unchanged(watched, &mut |txn| {
             txn.bound(bounds);
             txn.isolation = isolation;
+            txn.stand_ins.clone_from(&self.stand_ins);
             watched.iter().try_for_each(|(key, _)| txn.view().check_readable(&[key]))?;
             lookups = Lookups::default();
             replies = match &alone {

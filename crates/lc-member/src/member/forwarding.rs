@@ -5,7 +5,7 @@
 //! | at most once | a request names the primary's process and term (`terms.rs`); the primary caches its replies (`primary.rs`), and entries carry them to its successor (`reply_cache.rs`) |
 //! | in order | a pipelined request names its predecessor (`sender.rs`) |
 //! | no element for a client that is gone | the sender confirms before a blocked command pops (`blocked.rs`) |
-//! | the reply arrives | a reply that no frame can carry aborts the write; large ones are kept until received (`large_replies.rs`) |
+//! | the reply arrives | a reply above the sender's limits aborts the write; large ones are kept until received, and travel in parts (`large_replies.rs`) |
 //! | around a partition | a third node relays (`routes.rs`) |
 //! | atomic over several primaries | one of them locks the other keys (`transactions.rs`), also in other shards (`transactions/across.rs`) |
 //!
@@ -36,6 +36,7 @@ use super::{Member, Ticket};
 use crate::wire::{self, Answer, Ask, Forwarding as Message, Frame};
 use crate::{FrameError, Outgoing};
 use deferred::Deferred;
+use large_replies::Assembled;
 use primary::Primary;
 use routes::{Route, Routes, relay};
 use sender::Sender;
@@ -183,6 +184,27 @@ impl Member {
             Message::Identity { target, probed } => forwarding.routes.on_identity(now, from, target, probed),
             Message::Available { id } => self.on_available(now, from.node, Ticket(id), out),
             Message::LargeReply { id, bytes } => forwarding.sender.expect_large_reply(Ticket(id), bytes),
+            Message::ReplyPart { id, part } => match forwarding.sender.add_part(now, from.node, Ticket(id), &part) {
+                Some(Assembled::Lacks(offset)) => {
+                    let next = Message::NextPart { asker: self.exchange.requests.begin(), id, offset };
+                    from.send_message(&self.settings, &self.tables, &next, out);
+                }
+                Some(Assembled::Whole(frame)) => {
+                    // After a malformed reply the write times out, with an unknown outcome.
+                    let bytes = frame.len();
+                    if let Ok(Frame::Answer { answer: Answer::ForwardOutcome { by, outcome }, .. }) =
+                        wire::decode(frame)
+                    {
+                        self.on_outcome(now, (from.node, by), Ticket(id), (outcome, bytes));
+                    }
+                }
+                None => {}
+            },
+            Message::NextPart { asker, id, offset } => {
+                if let Some(piece) = forwarding.primary.large_replies.next_part(now, (from.node, asker, id), offset) {
+                    from.send_frame(&self.settings, &self.tables, piece.frame, piece.label, out);
+                }
+            }
             Message::Received { asker, id } => forwarding.primary.large_replies.release((from.node, asker, id)),
             Message::Released { version, last } => self.failover.on_released(from.node, version, last),
             Message::LockQuery { process, number, anchor, is_wounded } => {

@@ -15,6 +15,19 @@ pub struct Target {
     pub version: u64,
 }
 
+/// Some bytes of a reply's frame.
+#[derive(Clone, PartialEq, Debug)]
+pub struct ReplyPart {
+    /// The primary's process.
+    pub process: u64,
+    /// The position of the first byte in the frame.
+    pub offset: u64,
+    /// The bytes.
+    pub bytes: Bytes,
+    /// Whether the frame ends with them.
+    pub is_last: bool,
+}
+
 /// A message between a node that forwards writes and a primary.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Forwarding {
@@ -41,6 +54,22 @@ pub enum Forwarding {
         id: u64,
         /// The size of the reply's frame.
         bytes: u64,
+    },
+    /// A part of a reply's frame that is too long for a link. From [`lc_core::Level::SAFE_DEFAULTS`] on.
+    ReplyPart {
+        /// The request.
+        id: u64,
+        /// The part.
+        part: ReplyPart,
+    },
+    /// The parts of a reply before `offset` have arrived. From [`lc_core::Level::SAFE_DEFAULTS`] on.
+    NextPart {
+        /// The process that sent the request.
+        asker: u64,
+        /// The request.
+        id: u64,
+        /// The first byte that is missing.
+        offset: u64,
     },
     /// A large reply has arrived, so the primary can drop its copy.
     Received {
@@ -108,6 +137,16 @@ pub(super) fn of(message: &Forwarding) -> ForwardingMessage {
         },
         Forwarding::Available { id } => ForwardingMessage { id: *id, ..of_kind(AVAILABLE) },
         Forwarding::LargeReply { id, bytes } => ForwardingMessage { id: *id, number: *bytes, ..of_kind(LARGE_REPLY) },
+        Forwarding::ReplyPart { id, part } => ForwardingMessage {
+            id: *id,
+            process: part.process,
+            number: part.offset,
+            frame: part.bytes.clone(),
+            ..of_kind(if part.is_last { LAST_REPLY_PART } else { REPLY_PART })
+        },
+        Forwarding::NextPart { asker, id, offset } => {
+            ForwardingMessage { id: *id, process: *asker, number: *offset, ..of_kind(NEXT_PART) }
+        }
         Forwarding::Received { asker, id } => ForwardingMessage { id: *id, process: *asker, ..of_kind(RECEIVED) },
         Forwarding::Released { version, last } => {
             let last = last.iter().map(|(replica, seq)| (replica.0.into(), seq)).collect();
@@ -143,6 +182,11 @@ pub(super) fn decoded(message: ForwardingMessage) -> Result<Forwarding, Malforme
         IDENTITY => Forwarding::Identity { target: Target { process, version: number }, probed: time },
         AVAILABLE => Forwarding::Available { id },
         LARGE_REPLY => Forwarding::LargeReply { id, bytes: number },
+        REPLY_PART | LAST_REPLY_PART => {
+            let part = ReplyPart { process, offset: number, bytes: frame, is_last: kind == LAST_REPLY_PART };
+            Forwarding::ReplyPart { id, part }
+        }
+        NEXT_PART => Forwarding::NextPart { asker: process, id, offset: number },
         RECEIVED => Forwarding::Received { asker: process, id },
         RELEASED => {
             let dot = |(replica, seq): (u32, u64)| node(replica).map(|id| (ReplicaId(id.0), seq));
@@ -203,6 +247,9 @@ const LOCK_QUERY: u32 = 8;
 const LOCK_RELEASE: u32 = 9;
 const LOCK_RELEASE_PENDING: u32 = 10;
 const LOCK_WOUND: u32 = 11;
+const REPLY_PART: u32 = 20;
+const LAST_REPLY_PART: u32 = 21;
+const NEXT_PART: u32 = 22;
 
 #[cfg(test)]
 mod tests {
@@ -211,7 +258,7 @@ mod tests {
     use lc_repl::Time;
 
     use super::super::{Frame, decode, encode_forwarding};
-    use super::{Forwarding, Target};
+    use super::{Forwarding, ReplyPart, Target};
 
     #[test]
     fn every_message_survives_encoding() {
@@ -223,6 +270,11 @@ mod tests {
             Forwarding::Available { id: 3 },
             Forwarding::LargeReply { id: 3, bytes: 1 << 20 },
             Forwarding::Received { asker: 8, id: 3 },
+            Forwarding::ReplyPart {
+                id: 3,
+                part: ReplyPart { process: 7, offset: 9, bytes: "ab".into(), is_last: true },
+            },
+            Forwarding::NextPart { asker: 8, id: 3, offset: 11 },
             Forwarding::Released { version: 4, last: [(lc_core::ReplicaId(2), 7)].into_iter().collect() },
             Forwarding::LockQuery { process: 8, number: 3, anchor: "jobs".to_owned(), is_wounded: false },
             Forwarding::LockQuery { process: 8, number: 3, anchor: "jobs".to_owned(), is_wounded: true },

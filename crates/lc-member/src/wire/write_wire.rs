@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::limits;
 use lc_core::wire::{Malformed, Reader, put_bytes};
 use lc_db::across::Role;
-use lc_db::{ForwardedWrite, LockRequest, Reply};
+use lc_db::{ForwardedWrite, LockRequest, Reply, ReplyLimits};
 use prost::Message;
 
 use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
@@ -36,6 +36,9 @@ pub(super) fn of(request: &WriteRequest) -> WriteRequestMessage {
         anchor: write.anchor.clone(),
         lock: write.lock.as_deref().map(LockRequest::encode),
         across: write.across.as_deref().map(Role::encode),
+        stand_ins: write.stand_ins.clone(),
+        reply_elements_max: write.reply_limits.map(|limits| limits.elements_max as u64),
+        reply_bytes_max: write.reply_limits.map(|limits| limits.bytes_max as u64),
     }
 }
 
@@ -63,7 +66,11 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
     let ack = message.ack.map(|ack| ack.parse().map_err(|_| Malformed::Unknown("ack"))).transpose()?;
     let commands = message.commands.into_iter().map(|command| CommandMessage::decode(command).map(|it| it.words));
     let commands = commands.collect::<Result<Vec<_>, _>>().map_err(|error| FrameError::Control(error.to_string()))?;
+    let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    let limits = message.reply_elements_max.map(size).zip(message.reply_bytes_max.map(size));
     let write = ForwardedWrite {
+        stand_ins: message.stand_ins,
+        reply_limits: limits.map(|(elements_max, bytes_max)| ReplyLimits { elements_max, bytes_max }),
         commands: commands.into(),
         is_transaction: message.is_transaction,
         watched: watched.collect::<Result<_, Malformed>>()?,
@@ -178,6 +185,12 @@ pub(super) struct WriteRequestMessage {
     is_limited: bool,
     #[prost(bytes = "bytes", optional, tag = "31")]
     across: Option<Bytes>,
+    #[prost(bytes = "bytes", repeated, tag = "40")]
+    stand_ins: Vec<Bytes>,
+    #[prost(uint64, optional, tag = "41")]
+    reply_elements_max: Option<u64>,
+    #[prost(uint64, optional, tag = "42")]
+    reply_bytes_max: Option<u64>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -225,6 +238,8 @@ mod tests {
             ack: Some(Ack::Regions(2)),
             id: Some(Bytes::from_static(b"order-7")),
             has_waited: true,
+            stand_ins: vec![Bytes::from_static(b":")],
+            reply_limits: Some(lc_db::ReplyLimits { elements_max: 5, bytes_max: 1 << 30 }),
             anchor: Some(Bytes::from_static(b"orders:2")),
             ..ForwardedWrite::default()
         };

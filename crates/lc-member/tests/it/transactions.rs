@@ -129,6 +129,19 @@ fn a_transaction_with_too_many_keys_is_refused_only_if_they_have_several_primari
 }
 
 #[test]
+fn a_barrier_waits_for_the_transactions_that_have_locked_keys_of_its_tables() {
+    let mut cluster = three_regions();
+    lock_at_region_1(&mut cluster, transfer(ANN, BOB));
+    ask(&mut cluster, 1, ForwardedWrite { stand_ins: vec![Bytes::from_static(b"bank:region-1")], ..transaction(&[]) });
+    let is_answered = (0..100).any(|_| {
+        cluster.pass(10);
+        !answers(&mut cluster, 1).is_empty()
+    });
+    assert!(is_answered);
+    assert_eq!(balance(&cluster, 1, BOB), 1);
+}
+
+#[test]
 fn a_transfer_at_its_coordinator_takes_two_round_trips() {
     // A round trip takes 40 ms, and each sync 10 ms.
     assert_eq!(reply(&mut three_regions(), 0, transfer(ANN, BOB), 110).map(|it| it.0), Ok(ints(&[-1, 1])));

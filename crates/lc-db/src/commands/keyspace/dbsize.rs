@@ -1,6 +1,7 @@
 //! `DBSIZE`: the number of keys.
 
-use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run};
+use crate::arguments::Args;
+use crate::{Arity, Command, Error, Group, KeySpec, Reply, Run, View};
 
 pub(crate) static COMMAND: Command = Command {
     name: "dbsize",
@@ -16,6 +17,18 @@ pub(crate) static COMMAND: Command = Command {
         Ok(Reply::Int(count as i64))
     }),
 };
+
+/// The same command where the node's own count is not enough, because the reply depends on a view of the records.
+pub(crate) static AS_READ: Command = Command { run: Run::Read(count), ..COMMAND };
+
+/// [`AS_READ`] for `DBSIZE`, and any other command as it is.
+pub(crate) fn as_read(command: &Command) -> &Command {
+    if command.name == COMMAND.name { &AS_READ } else { command }
+}
+
+pub(crate) fn count(view: &View<'_>, _args: Args<'_>) -> Result<Reply, Error> {
+    view.key_count(0).map(|count| Reply::Int(count as i64))
+}
 
 #[cfg(test)]
 mod tests {

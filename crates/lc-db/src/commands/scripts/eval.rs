@@ -11,14 +11,16 @@ use super::fcall::{FCALL_IN, FCALL_RO_IN};
 use super::values::{check_depth, reply_of, value_of};
 use crate::access_notes::ScriptNotes;
 use crate::arguments::{Args, database, int, shown};
+use crate::commands::keyspace::dbsize;
 use crate::commands::pubsub::publish;
 use crate::commands::server::time;
-use crate::coordination::check_undeclared;
+use crate::coordination::{check_undeclared, is_covered_by};
 use crate::databases::{self, Named};
+use crate::keyless::check_scope_in_script;
 use crate::permissions::ScriptScope;
-use crate::session::run_one;
+use crate::session::{read_within, run_one};
 use crate::slots::check_in_script;
-use crate::{Arity, Capacity, Command, Error, Group, KeySpec, Lookups, Reply, Run, Txn, View, commands, read_command};
+use crate::{Arity, Capacity, Command, Error, Group, KeySpec, Lookups, Reply, Run, Txn, View, commands};
 
 pub(crate) static EVAL: Command = Command {
     name: "eval",
@@ -130,6 +132,8 @@ pub(crate) fn write_in(
         return read_in(&txn.view(), args, &|| Ok(text.clone()), scope);
     }
     let (named, mut selected) = (named_keys(keys, database), database);
+    let stand_ins = txn.stand_ins.clone();
+    let routed = routing_keys(&named, &stand_ins);
     // The entry's own bound is checked at its end, and by then a loop could have filled the node's memory.
     let written = Capacity::for_entry();
     txn.run_together();
@@ -147,8 +151,10 @@ pub(crate) fn write_in(
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = keys_to_check(&txn.view(), command, args);
             check_in_script(&txn.view(), command, args, &named)?;
-            check_unnamed(&txn.view(), &used, &named)?;
-            check_undeclared(&txn.view(), &used, &named, command.run.writes())
+            check_unnamed(&txn.view(), &used, &routed)
+                .inspect_err(|error| fatal = error.is_temporary().then(|| error.clone()))?;
+            check_scope_in_script(&txn.view(), command, args, &routed)?;
+            check_undeclared(&txn.view(), &used, &routed, command.run.writes())
                 .inspect_err(|error| fatal = Some(error.clone()))?;
             notes.note(command, args);
             if txn.reply_scope.is_stored && !txn.reply_scope.has_undeclared_keys {
@@ -188,6 +194,7 @@ fn read(view: &View<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Error
 pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &ScriptScope) -> Result<Reply, Error> {
     let ((keys, arguments), text, database) = (split(args)?, text()?, scope.database);
     let (named, mut selected) = (named_keys(keys, database), database);
+    let (routed, bounds) = (routing_keys(&named, view.stand_ins()), view.reply_bounds().unwrap_or_default());
     // A script that catches a temporary failure would answer as if the record were something else.
     let mut fatal = None;
     let mut notes = ScriptNotes::new(scope, view.tables(), keys);
@@ -195,14 +202,13 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = keys_to_check(view, command, args);
             check_in_script(view, command, args, &named)?;
-            check_unnamed(view, &used, &named)?;
-            check_undeclared(view, &used, &named, false)?;
+            check_unnamed(view, &used, &routed)?;
+            check_scope_in_script(view, command, args, &routed)?;
+            check_undeclared(view, &used, &routed, false)?;
             notes.note(command, args);
-            match command.run {
+            match dbsize::as_read(command).run {
                 Run::Session(_) if command.name == "time" => Ok(time::reply(view.now_ms())),
-                Run::Read(_) if command.group != Group::Scripts => {
-                    read_command(&[&[command.name.as_bytes()], args].concat(), view)
-                }
+                Run::Read(_) if command.group != Group::Scripts => read_within(command, args, view, bounds),
                 Run::Write(_) => Err(Error::caller("Write commands are not allowed from read-only scripts.")),
                 _ => Err(not_from_script(command.name)),
             }
@@ -222,6 +228,11 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
 /// The keys by whose tables' dials a script runs. A database is one table, so a script within one need not name any.
 pub(crate) fn named_keys<'a>(keys: &[&'a [u8]], database: u8) -> Vec<&'a [u8]> {
     if keys.is_empty() && database > 0 { vec![databases::prefix(database)] } else { keys.to_vec() }
+}
+
+/// The keys by which a script has come to this node.
+fn routing_keys<'a>(named: &[&'a [u8]], stand_ins: &'a [Bytes]) -> Vec<&'a [u8]> {
+    if named.is_empty() { stand_ins.iter().map(AsRef::as_ref).collect() } else { named.to_vec() }
 }
 
 /// The database of a command that runs a script or a function within one.
@@ -289,6 +300,11 @@ fn keys_to_check<'a>(view: &View<'_>, command: &Command, args: Args<'a>) -> Vec<
 fn check_unnamed(view: &View<'_>, keys: &[&[u8]], named: &[&[u8]]) -> Result<(), Error> {
     let unnamed = keys.iter().find_map(|key| Some((key, view.table_beyond(&[key], named)?)));
     unnamed.map_or(Ok(()), |(key, table)| {
+        // Tables of one home return from a failover one by one.
+        if view.tables().is_some_and(|tables| named.iter().any(|named| is_covered_by(tables, key, named))) {
+            let why = format!("the primary of table {table} is changing; the script was not executed, retry");
+            return Err(Error::Unavailable(why));
+        }
         Err(Error::caller(format!(
             "the script accesses {} in table {table}, which has its own dials; declare one of that table's keys in KEYS",
             shown(key)

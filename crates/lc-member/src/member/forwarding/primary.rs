@@ -11,13 +11,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
 use lc_db::across::{Facts, Foreign, Step};
-use lc_db::{AckRequirement, Again, Error, ForwardedWrite, Message, Reply, Txn};
+use lc_db::{AckRequirement, Again, Error, ForwardedWrite, Message, Reply, ReplyLimits, Txn};
 use lc_journal::Position;
 use lc_policy::Tables;
 use lc_repl::{Input, Replicator, Time};
 
 use super::blocked::Blocked;
-use super::large_replies::LargeReplies;
+use super::large_replies::{LargeReplies, Piece};
 use super::primary_lookup::Executor;
 use super::recent_writes::RecentWrites;
 use super::routes::Route;
@@ -126,7 +126,8 @@ impl Execution {
             Some(step) => step.run(txn, self.facts)?,
             None => request.write.answer_with(txn, (self.mark.as_deref(), again), self.foreign.as_deref())?,
         };
-        let bytes = reply.encoded_bytes(PAYLOAD_BYTES_MAX)?;
+        let in_parts = request.write.reply_limits.map_or(0, ReplyLimits::encoded_bytes_max);
+        let bytes = reply.encoded_bytes(in_parts.max(PAYLOAD_BYTES_MAX))?;
         // A sender of an earlier release never reports that a reply has arrived.
         self.large_bytes = (bytes > CACHED_BYTES_MAX && request.target.is_some()).then_some(bytes);
         if self.large_bytes.is_some_and(|bytes| bytes > self.free_bytes) {
@@ -265,8 +266,8 @@ impl Primary {
         let request = origin.request_id();
         if !large.has(request) {
             origin.route.send_frame(settings, tables, cached, origin.label, out);
-        } else if let Some(frame) = large.resend(now, request) {
-            send_large(settings, tables, origin, frame, out);
+        } else if let Some(piece) = large.resend(now, request) {
+            send_large(settings, tables, origin, piece, out);
         }
     }
 
@@ -597,6 +598,7 @@ impl Member {
             // The connection's next read must not be older than the rows behind this reply.
             let entry = match write.step() {
                 Some(step) => serving::last_entries(self, step),
+                None if write.is_barrier() => self.replicator.applied().clone(),
                 None if write.is_read() => VersionVector::new(),
                 None => self.last_writes_of(&touched),
             };
@@ -707,9 +709,14 @@ impl Member {
             if is_small {
                 primary.large_replies.release(request);
             }
-            match primary.large_replies.keep(now, request, &frame) {
-                true => send_large(&self.settings, &self.tables, origin, frame, out),
-                false => origin.route.send_frame(&self.settings, &self.tables, frame, origin.label, out),
+            match primary.large_replies.keep(now, request, (primary.process, &origin.label), &frame) {
+                Some(piece) => send_large(&self.settings, &self.tables, origin, piece, out),
+                // The reservation has expired while the write waited for its copies.
+                None if frame.len() > MAX_FRAME_BYTES => {
+                    let unknown = primary.frame(origin.id, ForwardOutcome::Unknown);
+                    origin.route.send_frame(&self.settings, &self.tables, unknown, Label::Metadata, out);
+                }
+                None => origin.route.send_frame(&self.settings, &self.tables, frame, origin.label, out),
             }
         }
     }
@@ -723,17 +730,13 @@ const PROCESSES_MAX: usize = 4;
 pub(super) const CACHED_BYTES_MAX: usize = 64 << 10;
 /// An upper bound for the bytes that an answer adds to its reply.
 const ENVELOPE_BYTES_MAX: usize = 256;
-/// The largest forwarded write or reply. The rest of a frame is for version vectors and a relay's header.
+/// The largest forwarded write, and the largest reply in a single frame. The rest of a frame is for version vectors and a relay's header.
 pub(super) const PAYLOAD_BYTES_MAX: usize = MAX_FRAME_BYTES - (128 << 10);
 
-fn send_large(settings: &Settings, tables: &Tables, origin: Origin, frame: Bytes, out: &mut Vec<Outgoing>) {
-    origin.route.send_message(
-        settings,
-        tables,
-        &Forwarding::LargeReply { id: origin.id, bytes: frame.len() as u64 },
-        out,
-    );
-    origin.route.send_frame(settings, tables, frame, origin.label, out);
+fn send_large(settings: &Settings, tables: &Tables, origin: Origin, piece: Piece, out: &mut Vec<Outgoing>) {
+    let announcement = Forwarding::LargeReply { id: origin.id, bytes: piece.frame.len() as u64 };
+    origin.route.send_message(settings, tables, &announcement, out);
+    origin.route.send_frame(settings, tables, piece.frame, piece.label, out);
 }
 
 /// Whether a watched key has been written since `WATCH`, even if it has its old value again.

@@ -8,14 +8,14 @@ use lc_policy::{Primary, Tables};
 use lc_repl::Time;
 
 use super::early_replies::{EarlyReplies, EarlyReply, HELD_MAX};
-use super::large_replies::{delivery_timeout, transfer_time};
+use super::large_replies::{Assembled, Assembly, delivery_timeout, transfer_time};
 use super::pacing::pass_interval;
 use super::primary::{CACHED_BYTES_MAX, PAYLOAD_BYTES_MAX};
 use super::primary_lookup::{Executor, is_paused_for};
 use super::routes::addresses_requests;
 use crate::member::failover::heartbeats::Delays;
 use crate::member::{Delivered, Health, Member, Settled, Ticket};
-use crate::wire::{self, Ask, ForwardOutcome, Forwarding as Message, Intent, WriteRequest};
+use crate::wire::{self, Ask, ForwardOutcome, Forwarding as Message, Intent, ReplyPart, WriteRequest};
 use crate::{Label, Outgoing, Settings};
 
 /// The writes of this node's clients that wait for a primary.
@@ -61,6 +61,7 @@ struct Write {
     /// Whether the client of a blocking command has disconnected.
     is_cancelled: bool,
     wan_bytes: u64,
+    parts: Assembly,
 }
 
 #[derive(Clone, Copy)]
@@ -138,6 +139,14 @@ impl Sender {
         if let Some(write) = self.writes.get_mut(&ticket) {
             write.transfer = write.transfer.max(delivery_timeout(bytes));
         }
+    }
+
+    /// Adds a part of a write's reply. `None`: the write no longer waits for that node.
+    pub(super) fn add_part(&mut self, now: Time, from: NodeId, ticket: Ticket, part: &ReplyPart) -> Option<Assembled> {
+        let write = self.writes.get_mut(&ticket).filter(|write| write.sent.is_some_and(|sent| sent.to == from))?;
+        // Each part has its own time to arrive.
+        write.transfer = now.saturating_sub(write.since) + delivery_timeout(part.bytes.len() as u64);
+        Some(write.parts.add(part))
     }
 
     /// Takes a write out of its pipeline: it has been executed, or never will be. Its reply may have overtaken that of an earlier
@@ -235,6 +244,7 @@ impl Member {
             next: None,
             is_cancelled: false,
             wan_bytes: 0,
+            parts: Assembly::default(),
         };
         let writes = &mut self.exchange.forwarding.sender.writes;
         if let Some(previous) = after.and_then(|after| writes.get_mut(&after)) {
@@ -572,7 +582,9 @@ pub(super) fn request_bytes(write: &ForwardedWrite) -> usize {
     let watched = write.watched.iter().map(|(key, state)| key.len() + size_of_val(state) + 2 * FRAMING_BYTES);
     let locked = write.lock.iter().flat_map(|lock| &lock.keys).map(|(key, _)| key.len() + FRAMING_BYTES);
     let across = write.across.iter().map(|role| role.encode().len());
-    words.chain(watched).chain(locked).chain(across).sum::<usize>() + write.commands.len() * FRAMING_BYTES
+    let stand_ins = write.stand_ins.iter().map(|key| key.len() + FRAMING_BYTES);
+    words.chain(stand_ins).chain(watched).chain(locked).chain(across).sum::<usize>()
+        + write.commands.len() * FRAMING_BYTES
 }
 
 fn primary_failed() -> Error {

@@ -85,7 +85,7 @@ impl Standing {
         let digest = Digest(u128::from_le_bytes(digest.as_ref().try_into().expect("take() gave sixteen bytes")));
         let keys = reader.varint("keys")?;
         let hlc = lc_core::Hlc(reader.varint("hlc")?);
-        let databases = (reader.remaining() > 0).then(|| StoredCounts::decode(&mut reader)).transpose()?;
+        let databases = (reader.remaining() > 0).then(|| StoredCounts::decode(&mut reader)).transpose()?.flatten();
         Ok(Standing { applied, position, digest, keys, hlc, databases })
     }
 }

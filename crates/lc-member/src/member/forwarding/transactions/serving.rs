@@ -28,6 +28,10 @@ impl Member {
     /// The keys for which a request waits in the queue. One with very many keys waits only for those that are locked now,
     /// and is queued again if it then meets another lock.
     fn awaited_keys(&self, write: &ForwardedWrite) -> Keys {
+        // A coordinator may have acknowledged its write of any locked key, and this node has it once the key is unlocked.
+        if write.is_barrier() && write.anchor.is_none() {
+            return self.locked_keys_beside(write).into_iter().map(|key| (key, LockMode::Shared)).collect();
+        }
         let is_large = write.commands.shared_keys().is_some_and(|keys| keys.len() > COORDINATED_KEYS_MAX);
         if !is_large || write.anchor.is_some() {
             let mut modes = write.lock_modes();

@@ -5,7 +5,7 @@
 use bytes::Bytes;
 use lc_core::wire::{self, Malformed, Reader};
 use lc_crdt::{expiry_of, head_of, head_span};
-use lc_policy::{FUNCTIONS_KEY, KeyClass};
+use lc_policy::KeyClass;
 
 use super::{Records, life_of};
 
@@ -20,7 +20,8 @@ pub(super) struct Counts {
     pub expiry_sum_ms: u128,
 }
 
-/// The counts by database. Index 0 has the keys that no database shows: function libraries and request ids.
+/// The counts by database. Index 0 has the keys that no database shows: function libraries, the replies of retried
+/// forwarded writes, and the request ids of databases 1 to 15.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ByDatabase([Counts; COUNT]);
 
@@ -57,8 +58,11 @@ impl ByDatabase {
 
 #[inline]
 fn index_of(key: &[u8]) -> Option<usize> {
+    if KeyClass::test(key, |class| matches!(class, KeyClass::Functions | KeyClass::ForwardedReply)) {
+        return Some(0);
+    }
     if !key.starts_with(b"db") {
-        return (key == FUNCTIONS_KEY).then_some(0);
+        return None;
     }
     let (number, class) = (usize::from(lc_db::Txn::database_of(key)), KeyClass::of(key));
     // The total already leaves out a table's own hashes.
@@ -68,14 +72,16 @@ fn index_of(key: &[u8]) -> Option<usize> {
 impl StoredCounts {
     pub(super) fn encode(&self, out: &mut Vec<u8>) {
         [self.total].iter().chain(&self.keys).for_each(|count| wire::put_varint(out, *count));
+        out.push(COUNTING_RULE);
     }
 
-    pub(super) fn decode(reader: &mut Reader) -> Result<StoredCounts, Malformed> {
+    /// `None` if the keys were counted by another rule.
+    pub(super) fn decode(reader: &mut Reader) -> Result<Option<StoredCounts>, Malformed> {
         let mut stored = StoredCounts { total: reader.varint("keys")?, keys: [0; COUNT] };
         for count in &mut stored.keys {
             *count = reader.varint("keys of a database")?;
         }
-        Ok(stored)
+        Ok((reader.remaining() > 0 && reader.byte("counting rule")? == COUNTING_RULE).then_some(stored))
     }
 }
 
@@ -104,7 +110,7 @@ impl Databases {
     /// Accounts for a changed head row, by which the totals of keys and of expired keys have changed so much.
     #[inline]
     pub(super) fn head_changed(&mut self, row: &[u8], keys: i64, expired: i64) {
-        let Some(index) = index_of(head_of(row)).filter(|_| keys != 0 || expired != 0) else { return };
+        let Some(index) = (keys != 0 || expired != 0).then(|| index_of(head_of(row))).flatten() else { return };
         let is_counted = self.place.as_ref().is_none_or(|place| row < place.as_slice());
         let counts = &mut self.change().0[index];
         counts.keys = counts.keys.saturating_add_signed(if is_counted { keys } else { 0 });
@@ -194,3 +200,29 @@ impl Records {
 }
 
 const COUNT: usize = 16;
+/// Follows the stored counts. Without it, they include the replies of forwarded writes in database 0.
+const COUNTING_RULE: u8 = 1;
+
+#[cfg(test)]
+mod tests {
+    use lc_core::wire::Reader;
+
+    use super::{COUNT, StoredCounts, index_of};
+
+    #[test]
+    fn the_reply_of_a_retried_write_counts_in_no_database() {
+        for key in [b"job".as_slice(), b"db1:job", b"dbx"] {
+            assert_eq!(index_of(&lc_policy::mark_of_question(key, 7, 9)), Some(0));
+        }
+        assert_eq!([b"job".as_slice(), b"db1:job"].map(index_of), [None, Some(1)]);
+    }
+
+    #[test]
+    fn counts_without_the_rule_are_counted_again() {
+        let (counts, mut bytes) = (StoredCounts { total: 3, keys: [1; COUNT] }, Vec::new());
+        counts.encode(&mut bytes);
+        assert_eq!(StoredCounts::decode(&mut Reader::new(bytes.clone().into())), Ok(Some(counts)));
+        bytes.pop();
+        assert_eq!(StoredCounts::decode(&mut Reader::new(bytes.into())), Ok(None));
+    }
+}

@@ -7,6 +7,7 @@
 //! Proof: `break all`: the model notices every mistake in mistake.rs, except those that are harmless.
 //! Start: `Rules::steps` in rules.rs, then `broken` in promises.rs.
 
+mod copies;
 mod dials;
 mod explorer;
 mod healing;
@@ -31,7 +32,7 @@ use protocol::Weakening;
 
 /// Looks at every order of events in small worlds of home tables.
 #[derive(Parser)]
-#[command(name = "lc-model", after_help = [dials::HELP, locks::HELP, read_leases::HELP, shard_transactions::HELP, slot_moves::HELP, split::HELP, sql::HELP].join("\n\n"))]
+#[command(name = "lc-model", after_help = [dials::HELP, copies::HELP, locks::HELP, read_leases::HELP, shard_transactions::HELP, slot_moves::HELP, split::HELP, sql::HELP].join("\n\n"))]
 struct Options {
     /// The protocol to check.
     #[arg(long, global = true, value_enum, default_value = "failover")]
@@ -43,6 +44,7 @@ struct Options {
 #[derive(Clone, Copy, ValueEnum)]
 enum Protocol {
     Failover,
+    Copies,
     Locks,
     ReadLeases,
     ShardTransactions,
@@ -70,6 +72,7 @@ fn main() -> ExitCode {
     let Options { model, task } = Options::parse();
     let done = match model {
         Protocol::Failover => run::<mistake::Mistake>(&task),
+        Protocol::Copies => run::<copies::Mistake>(&task),
         Protocol::Locks => run::<locks::Mistake>(&task),
         Protocol::ReadLeases => run::<read_leases::Mistake>(&task),
         Protocol::ShardTransactions => run::<shard_transactions::Mistake>(&task),

@@ -48,7 +48,7 @@ fn bodies() -> Schemas {
         keys::BackupKey, keys::KeyStatus, overview::Figures, overview::Overview, plans::Forecast, policy::Presets,
         proxies::Proxies, quotas::Quota, quotas::QuotaCreated, quotas::RateVerdict, quotas::UnitsLeft,
         quotas::WrittenOff, records::Keys, records::Record, records::Removed, records::Resolved, records::Sum,
-        records::Written, regions::LostRegion, regions::Regions, reports::Reports, routing::Canaries,
+        records::Written, regions::ContinuedAlone, regions::LostRegion, regions::Regions, reports::Reports, routing::Canaries,
         routing::Explanation, sessions::NewSession, sessions::SessionWaited, sql::SqlDatabases, sql::SqlResults,
         sql::SqlStatements, stamps::Stamps, stranded::StrandedWrites, stranded_operations::UnreplicatedOperations,
         table_sizes::TableSizes, tables::History, tables::Tables, transactions::TransactionResult, users::Users,

@@ -38,7 +38,7 @@ pub struct RegionNode {
     pub node_id: u16,
     /// Its link address.
     pub address: String,
-    /// `active` or `left`.
+    /// `active`; `joining` until it has the data; `behind` while it may lack commits; or `left`.
     pub state: String,
     /// Whether it ever started. Nodes of early releases do not say.
     pub started: Option<bool>,
@@ -82,6 +82,16 @@ pub struct Renewed {
     pub region: String,
     /// How many times the node's data has been reinitialized.
     pub incarnation: u16,
+}
+
+/// The response of `POST /v1/continue-alone`.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ContinuedAlone {
+    /// The ids of the unreachable nodes, which count again once they have caught up.
+    pub left_behind: Vec<u16>,
+    /// The tables whose primary is still one of these nodes.
+    pub without_primary: Vec<String>,
 }
 
 /// The body of `POST /v1/regions/{region}/loss`.

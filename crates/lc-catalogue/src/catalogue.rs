@@ -3,6 +3,7 @@
 mod access;
 mod admission;
 mod arrivals;
+mod counting;
 pub(crate) mod databases;
 mod declarations;
 mod erasures;
@@ -149,10 +150,12 @@ impl Catalogue {
             return Err(preparations::not_prepared_for(&command.change));
         }
         let premises = self.move_premises(&command.change)?;
+        let return_premises = self.return_premises();
         let Done { changed, outcome } = self.carry_out(command)?;
         if changed {
             self.give_first_homes(command);
             self.follow_move(command, premises);
+            self.follow_returns(return_premises, command.at_ms);
             self.version += 1;
             self.end_waits();
             self.end_split_after(&command.change);
@@ -297,6 +300,7 @@ impl Catalogue {
             handovers: self.primaries.handovers.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
             moving: self.primaries.moving.clone(),
             witnesses: self.witnesses(),
+            confirmers: self.confirmers(),
             temporary: self.temporary(&homes),
             declared: self.primaries.declared.clone(),
             waiting: self.waits(),
@@ -330,7 +334,7 @@ impl Catalogue {
 
     /// The regions in the form that policies need. Round-trip times are added by the node, which measures them.
     pub fn topology(&self) -> Topology {
-        dials::topology_of(&self.regions, &self.nodes, self.level())
+        Topology { filled: self.filled_regions(), ..dials::topology_of(&self.regions, &self.nodes, self.level()) }
     }
 
     fn carry_out(&mut self, command: &Command) -> Result<Done, Refused> {

@@ -313,6 +313,15 @@ impl Change {
             Change::Genesis { founding: Some(_), .. } => Level::SAFE_DEFAULTS,
             _ if self.names_durability() => Level::SAFE_DEFAULTS,
             Change::Restore(restore) if restore.origin.is_some() || restore.merged.is_some() => Level::LIFECYCLE,
+            Change::Primary(PrimaryStep::Count(_)) => Level::SAFE_DEFAULTS,
+            Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
+                if policy.ack == Ack::InSync =>
+            {
+                Level::SAFE_DEFAULTS
+            }
+            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.ack == Some(Ack::InSync) => {
+                Level::SAFE_DEFAULTS
+            }
             _ if self.concerns_residency() => Level::CONSENSUS,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.rehome.window().is_some()

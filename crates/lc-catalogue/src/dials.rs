@@ -25,7 +25,8 @@ pub(crate) fn topology_of(regions: &BTreeMap<String, Region>, nodes: &BTreeMap<u
         zones: zones(region),
         nodes: counted(region),
     };
-    Topology { regions: regions.values().map(region).collect(), ..Topology::default() }
+    let lacks_in_sync = level < Level::SAFE_DEFAULTS;
+    Topology { regions: regions.values().map(region).collect(), lacks_in_sync, ..Topology::default() }
 }
 
 /// The regions without their locations. Members must reach the same results, so they use this: distances are computed from sines and cosines,

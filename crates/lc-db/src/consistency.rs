@@ -115,6 +115,8 @@ pub struct AckRequirement {
     pub among: Among,
     /// Whether the request has an id. Its reply may be that of an earlier write then, which must have the copies as well.
     pub has_id: bool,
+    /// Whether a key has a home. Only the nodes that [count](lc_policy::Homes::counts) are copies then.
+    pub has_home: bool,
 }
 
 /// The dials that apply to one command: the strictest setting among the tables of its keys, unless the request chooses
@@ -137,6 +139,8 @@ pub(crate) struct Dials {
     pub is_remote: bool,
     /// Whether a primary executes the writes of all the keys.
     has_primary: bool,
+    /// Whether a primary executes the writes of some key.
+    has_home: bool,
 }
 
 impl Dials {
@@ -173,17 +177,22 @@ impl Dials {
             has_neighbours: false,
             is_remote: false,
             has_primary: policy.writers != Writers::Any,
+            has_home: policy.writers != Writers::Any,
         }
     }
 
     fn tighten(&mut self, other: &Dials) {
-        if other.ack.copies(other.regions) > self.ack.copies(self.regions) {
+        // The commit point enforces `in-sync` anyway, so a fixed number of copies wins against it.
+        let rank =
+            |it: &Dials| (it.ack.copies(it.regions) > Copies::ONE, it.ack != Ack::InSync, it.ack.copies(it.regions));
+        if rank(other) > rank(self) {
             (self.ack, self.ack_timeout_ms) = (other.ack, other.ack_timeout_ms);
         }
         if strictness(other.read) > strictness(self.read) {
             (self.read, self.wait_ms) = (other.read, other.wait_ms);
         }
         self.has_primary &= other.has_primary;
+        self.has_home |= other.has_home;
         self.commit_regions = self.commit_regions.max(other.commit_regions);
         self.regions = self.regions.max(other.regions);
         self.among = match (self.among.take(), &other.among) {
@@ -226,19 +235,20 @@ impl Dials {
                 "ack=leases is a setting of consensus tables; the write was not applied, use ack=majority or ack=all",
             ));
         }
-        if needed < self.commit_regions {
+        if needed < self.commit_regions || self.ack == Ack::InSync && self.commit_regions > 0 {
             return Err(Error::caller(format!(
                 "ack={} is too weak for a table with writers=consensus, which commits each write in {} regions; the \
                     write was not applied, use ack=majority or ack=all",
                 self.ack, self.commit_regions
             )));
         }
-        if needed > self.common().max(1) {
+        if needed > self.common().max(1) && self.ack != Ack::InSync {
             return Err(self.apart(&format!("ack={}", self.ack), needed));
         }
         let copies = self.ack.copies(self.regions);
         if let Copies::Zones(wanted) = copies
             && wanted > zones
+            && self.ack != Ack::InSync
         {
             let has = if zones == 1 { "1 zone".to_owned() } else { format!("{zones} zones") };
             return Err(Error::Unavailable(format!(
@@ -247,8 +257,14 @@ impl Dials {
             )));
         }
         let among = self.among.clone();
-        let ack_requirement =
-            AckRequirement { ack: self.ack, copies, timeout_ms: self.ack_timeout_ms, among, has_id: false };
+        let ack_requirement = AckRequirement {
+            ack: self.ack,
+            copies,
+            timeout_ms: self.ack_timeout_ms,
+            among,
+            has_id: false,
+            has_home: self.has_home,
+        };
         Ok((copies > Copies::ONE).then_some(ack_requirement))
     }
 

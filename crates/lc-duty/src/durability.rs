@@ -1,7 +1,7 @@
 //! Raises the durability and the failover of tables when the cluster has grown: those of SQL databases, and those of key
 //! tables with `durability=auto`.
 //!
-//! The rule reads only the catalogue. It leaves alone the dials that an operator has set. A removal or a split lowers
+//! The rule reads only the catalogue, and ignores the nodes that have never had the data. It leaves alone the dials that an operator has set. A removal or a split lowers
 //! those that are in its way (`raised_dials.rs` in `lc-node` for SQL, `following.rs` in `lc-catalogue` for keys).
 
 use std::time::Duration;
@@ -13,7 +13,7 @@ use lc_policy::{
     Writers, sql_partition_table, sql_table,
 };
 
-use crate::{Due, Duty, Member, Pause, Situation};
+use crate::{Due, Duty, Member, Pause, Situation, absent_nodes};
 
 /// Begins the note of a change of a database's dials that no operator has asked for with `table alter`.
 pub const NOTE_OF_SQL: &str = "SQL, by ";
@@ -35,8 +35,8 @@ pub struct Weakness {
 /// A change that would make a table stronger.
 struct Improvement<'a> {
     table: &'a TableHistory,
-    /// What the table could survive, if that is more than now.
-    strength: Option<Strength>,
+    /// The dials with which the table would survive more than now.
+    stronger: Option<Policy>,
     /// Empty if an operator has set the dials.
     change: PolicyChange,
 }
@@ -84,28 +84,26 @@ fn stronger_partition(number: u8, has_regions: bool, old: &Policy, topology: &To
     let (Writers::Home(Home::Region(_)), is_global) = (&old.writers, number == SQL_GLOBAL_PARTITION) else {
         return None;
     };
-    let mut new = match has_regions {
-        // With regions, surviving only a zone can be the database's goal.
-        true if old.strength() == Strength::Zone && !is_global => return None,
-        // Other partitions rely on a commit after a failover, so it waits for a second node if there is one.
-        true => old.with_strength(old.strength_max(topology), topology),
-        false => old.strongest(topology),
-    };
+    // With regions, surviving only a zone can be the database's goal.
+    if has_regions && old.strength() == Strength::Zone && old.ack != Ack::InSync && !is_global {
+        return None;
+    }
+    let mut new = old.strongest(topology);
     if is_global && new.consensus {
         new.ack = Ack::Leases;
     }
-    Some(new).filter(|new| new.strength() > old.strength())
+    Some(new).filter(|new| new.improves_on(old))
 }
 
 fn of_database<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Vec<Improvement<'a>> {
     let (topology, numbers) = (catalogue.topology(), Vec::from_iter(catalogue.partitions_of_database(name)));
     let changed_ms = |node: &Node| if let NodeState::Left(at_ms) = node.state { at_ms } else { node.joined_ms };
-    let last_change_ms = catalogue.nodes().map(changed_ms).max().unwrap_or(0);
+    let last_change_ms = catalogue.nodes().map(changed_ms).fold(catalogue.filled_ms(), u64::max);
     let improvement = |number: u8| {
         let table = catalogue.history(&sql_partition_table(name, number)).filter(|it| it.target().is_none())?;
         let old = table.policy()?;
         let better = stronger_partition(number, numbers.len() > 1, old, &topology);
-        let strength = better.as_ref().map(Policy::strength);
+        let stronger = better.clone().filter(|new| new.strength() > old.strength());
         // Dials that were chosen for today's nodes may look too weak in the middle of DDL, or just before a removal.
         let is_outdated = chosen_ms(table) <= last_change_ms;
         let better = better.filter(|_| is_outdated && !is_set_by_operator(table, created_ms, durability_dials));
@@ -113,7 +111,7 @@ fn of_database<'a>(catalogue: &'a Catalogue, name: &str, created_ms: u64) -> Vec
         if old.failback == Failback::Manual && !is_set_by_operator(table, created_ms, |it| it.failback) {
             change.failback = Some(Failback::Auto);
         }
-        Some(Improvement { table, strength, change })
+        Some(Improvement { table, stronger, change })
     };
     numbers.iter().copied().filter_map(improvement).collect()
 }
@@ -130,18 +128,20 @@ fn of_key_tables(catalogue: &Catalogue) -> impl Iterator<Item = Improvement<'_>>
     let topology = catalogue.topology();
     catalogue.declared().filter(|table| table.target().is_none()).filter_map(move |table| {
         let old = table.policy().filter(|policy| policy.durability == Durability::Auto)?;
-        let new = Some(old.strongest(&topology)).filter(|new| new.strength() > old.strength())?;
-        Some(Improvement { table, strength: Some(new.strength()), change: PolicyChange::between(old, &new)? })
+        let new = Some(old.strongest(&topology)).filter(|new| new.improves_on(old))?;
+        Some(Improvement { table, change: PolicyChange::between(old, &new)?, stronger: Some(new) })
     })
 }
 
 /// For each database that has one. An operator may have weakened a partition other than the main one because it is unused.
 pub fn weaknesses(catalogue: &Catalogue) -> Vec<(String, Weakness)> {
     let weakness = |(at, it): (usize, &Improvement)| {
-        let (could_survive, options) = match it.strength.filter(|_| at == 0 || it.change.ack.is_some())? {
+        let stronger = it.stronger.as_ref().filter(|_| at == 0 || it.change.ack.is_some())?;
+        let (could_survive, options) = match stronger.strength() {
             Strength::Region => ("a region", "--writers consensus"),
+            Strength::Zone if stronger.ack == Ack::InSync => ("a node", "--ack in-sync --failover auto"),
             Strength::Zone => ("a zone", "--ack 'zones(2)' --failover auto"),
-            Strength::TwoNodes | Strength::OneNode => ("a disk", "--ack 'zones(2)'"),
+            Strength::TwoNodes | Strength::OneNode => ("a disk", "--ack in-sync"),
         };
         Some(Weakness { table: it.table.name().to_owned(), could_survive, options })
     };
@@ -178,8 +178,16 @@ impl Duty for Durabilities {
         self.due = all.filter(|(it, _)| !it.change.is_empty()).map(alteration).collect();
     }
 
-    fn next(&mut self, _: &Situation<'_>, _: &mut Member) -> Due {
-        Due::new(self.due.clone(), Pause::UntilChange)
+    fn next(&mut self, &Situation { now, node, catalogue, tables, .. }: &Situation<'_>, member: &mut Member) -> Due {
+        if self.due.is_empty() {
+            return Due::new([], Pause::UntilChange);
+        }
+        // Writes pause during a preparation, and would pause in vain while a node is away.
+        let is_away = |id: &NodeId| catalogue.node(*id).is_some_and(|it| it.remote.is_none());
+        let is_behind = tables.homes().uncounted.keys().any(|id| !tables.homes().is_joining(*id));
+        let must_wait = is_behind || absent_nodes(now, node, catalogue, member).iter().any(is_away);
+        let needs_all = |change: &&Change| matches!(change, Change::AlterTable { alteration: Alteration::Change(dials), .. } if dials.consensus);
+        Due::new(self.due.iter().filter(|change| !must_wait || !needs_all(change)).cloned(), Pause::UntilChange)
     }
 
     /// A change needs every node, so it fails for as long as one is down.

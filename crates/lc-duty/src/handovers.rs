@@ -20,6 +20,7 @@ impl Duty for Handovers {
         let is_due = |step: &PrimaryStep| !matches!(step, PrimaryStep::Report(_)) || now >= self.reports_from;
         let pause = match (tables.homes().handovers.is_empty(), tables.needs_leases()) {
             (false, _) => Pause::WhileBusy(PAUSE_IN_HANDOVER),
+            (true, _) if !tables.homes().uncounted.is_empty() => Pause::Fixed(PAUSE),
             (true, true) => Pause::WhileBusy(PAUSE),
             (true, false) => Pause::UntilChange,
         };

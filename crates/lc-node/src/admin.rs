@@ -2,6 +2,7 @@
 
 mod admission;
 mod aggregates;
+pub mod alone;
 mod backups;
 mod conflicts;
 pub(crate) mod dns_records;

@@ -163,6 +163,16 @@ fn durability(partition: Partition, plan: &PartitionPlan, old: &Policy, topology
         _ if partition == Partition::GLOBAL && topology.regions.len() >= REGIONS_FOR_FAILOVER => (true, Ack::Leases),
         (Some(Survival::Region), _) => (true, Ack::Majority),
         (Some(Survival::Zone), _) => (false, Ack::Zones(2)),
+        (None, _) if !topology.lacks_in_sync => {
+            let new = Policy { placement: placement(plan), ..old.clone() }.strongest(topology);
+            let writers = old.consensus.then_some(Writers::Home(Home::Unsaid));
+            return PolicyChange {
+                writers,
+                ack: Some(new.ack),
+                failover: Some(new.failover),
+                ..PolicyChange::default()
+            };
+        }
         (None, 2..) => (false, Ack::Majority),
         (None, _) if has_zones => (false, Ack::Zones(2)),
         (None, _) => (false, Ack::Local),

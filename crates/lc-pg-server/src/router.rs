@@ -28,12 +28,19 @@ impl Router for PrimaryRouter {
     fn open(&mut self, home: Partition) -> Result<Option<Box<dyn lc_pg::Channel>>> {
         let PrimaryRouter { server, identity, process } = self;
         check_regions(server, &identity.database, home)?;
+        check_copies(server, &identity.database, home)?;
         let request =
             Request::Session { version: server.node.catalogue().version(), identity: identity.clone(), home: home.0 };
         let primary = server.node.primary_of(&identity.database, home.0).filter(|primary| *primary != server.node_id());
         let Some(channel) = primary.and_then(|primary| peers::send(server, primary, &request)) else { return Ok(None) };
         Ok(Some(Box::new(SessionChannel::new(server, channel, identity, home, Some(process)))))
     }
+}
+
+/// Waiting is of no use while a node is down that must store each commit.
+fn check_copies(server: &SqlServer, database: &str, home: Partition) -> Result<()> {
+    let Some(why) = server.node.0.why_no_copy(&sql_partition_table(database, home.0)) else { return Ok(()) };
+    Err(error!(CANNOT_CONNECT_NOW, "the statement was not executed: {why}"))
 }
 
 /// A database that was restored into too few regions gets no primary, however long its client waits.

@@ -66,7 +66,7 @@ impl Distances {
         let topology = |worst: Source| {
             let known = round_trips.iter().filter(|trip| trip.source <= worst);
             let rtt_ms = known.map(|trip| ((trip.from.clone(), trip.to.clone()), trip.ms)).collect();
-            Topology { regions: regions.clone(), rtt_ms }
+            Topology { regions: regions.clone(), rtt_ms, ..Topology::default() }
         };
         let (expected, mut measured) = (topology(Source::Estimate), topology(Source::Cloud));
         measured.regions.sort_by(|one, other| one.name.cmp(&other.name));

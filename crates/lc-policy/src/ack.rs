@@ -8,7 +8,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use crate::text::{self, Words};
 use crate::{Dial, Error};
 
-/// The `ack` dial. Counts include the region and zone that execute the write. As text: `local`, `zones(2)`, `regions(2)`, `majority`, `all`, `leases`.
+/// The `ack` dial. Counts include the region and zone that execute the write. As text: `local`, `zones(2)`, `regions(2)`, `majority`, `all`, `leases`, `in-sync`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Ack {
     /// This node's disk.
@@ -24,6 +24,8 @@ pub enum Ack {
     All,
     /// A majority, and every node that holds a read lease. Those nodes serve strong reads locally.
     Leases,
+    /// Every node of the table's regions that [counts](crate::Homes::counts).
+    InSync,
 }
 
 /// The copies of a write that its client waits for. A greater value protects from more: copies in other regions survive everything that copies in other
@@ -54,9 +56,10 @@ impl Copies {
 }
 
 impl Ack {
-    /// The copies that a table with so many regions asks for.
+    /// The copies that a table with so many regions asks for, while all nodes count.
     pub fn copies(self, regions: usize) -> Copies {
         match self.needed(regions) {
+            0 | 1 if self == Ack::InSync => Copies::Zones(2),
             0 | 1 => Copies::Zones(usize::from(self.zones())),
             needed => Copies::Regions(needed),
         }
@@ -73,7 +76,7 @@ impl Ack {
             Ack::Local | Ack::Zones(_) => 1,
             Ack::Regions(count) => usize::from(count),
             Ack::Majority | Ack::Leases => regions / 2 + 1,
-            Ack::All => regions.max(1),
+            Ack::All | Ack::InSync => regions.max(1),
         }
     }
 }
@@ -87,6 +90,7 @@ impl fmt::Display for Ack {
             Ack::Majority => f.write_str("majority"),
             Ack::All => f.write_str("all"),
             Ack::Leases => f.write_str("leases"),
+            Ack::InSync => f.write_str("in-sync"),
         }
     }
 }
@@ -103,13 +107,14 @@ impl FromStr for Ack {
             ("majority", None) => Ok(Ack::Majority),
             ("all", None) => Ok(Ack::All),
             ("leases", None) => Ok(Ack::Leases),
+            ("in-sync", None) => Ok(Ack::InSync),
             _ => Err(words.unknown(SETTINGS)),
         }
     }
 }
 
 /// Every setting, as a person writes it.
-const SETTINGS: &[&str] = &["local", "zones(n)", "regions(n)", "majority", "all", "leases"];
+const SETTINGS: &[&str] = &["local", "zones(n)", "regions(n)", "majority", "all", "leases", "in-sync"];
 
 impl Serialize for Ack {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
@@ -139,6 +144,7 @@ mod tests {
             Ack::Majority,
             Ack::All,
             Ack::Leases,
+            Ack::InSync,
         ] {
             assert_eq!(ack.to_string().parse(), Ok(ack));
         }
@@ -153,7 +159,7 @@ mod tests {
             ("zones(two)", "must be a whole number of zones, such as zones(2)"),
             (
                 "zone(2)",
-                "unknown setting; did you mean zones(n)? settings: local, zones(n), regions(n), majority, all, leases",
+                "unknown setting; did you mean zones(n)? settings: local, zones(n), regions(n), majority, all, leases, in-sync",
             ),
             ("regions(two)", "must be a whole number of regions, such as regions(2)"),
             ("regions(-1)", "must be a whole number of regions, such as regions(2)"),
@@ -163,14 +169,14 @@ mod tests {
             ("local(1)", "write local"),
             (
                 "majorty",
-                "unknown setting; did you mean majority? settings: local, zones(n), regions(n), majority, all, leases",
+                "unknown setting; did you mean majority? settings: local, zones(n), regions(n), majority, all, leases, in-sync",
             ),
             (
                 "region(2)",
-                "unknown setting; did you mean regions(n)? settings: local, zones(n), regions(n), majority, all, leases",
+                "unknown setting; did you mean regions(n)? settings: local, zones(n), regions(n), majority, all, leases, in-sync",
             ),
-            ("strong", "unknown setting; settings: local, zones(n), regions(n), majority, all, leases"),
-            ("", "unknown setting; settings: local, zones(n), regions(n), majority, all, leases"),
+            ("strong", "unknown setting; settings: local, zones(n), regions(n), majority, all, leases, in-sync"),
+            ("", "unknown setting; settings: local, zones(n), regions(n), majority, all, leases, in-sync"),
         ] {
             let error = text.parse::<Ack>().expect_err(text).to_string();
             assert_eq!(error, format!("ack={text}: {why}"));

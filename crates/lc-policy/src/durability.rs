@@ -11,9 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::consensus::is_enough;
 use crate::text::Words;
-use crate::{
-    Ack, Dial, Error, Failback, Failover, Home, Placement, Policy, PolicyChange, Read, Strength, Topology, Writers,
-};
+use crate::{Ack, Dial, Error, Failback, Failover, Home, Placement, Policy, PolicyChange, Read, Topology, Writers};
 
 /// The `durability` dial. As text: `manual`, `auto`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -84,7 +82,7 @@ impl Policy {
     #[must_use]
     pub fn fitted_to(&self, topology: &Topology) -> Policy {
         let strongest = self.strongest(topology);
-        let needs_other_copies = self.strength() == Strength::TwoNodes && self.ack != strongest.ack;
+        let needs_other_copies = self.strength() == strongest.strength() && strongest.improves_on(self);
         let is_too_strong = self.strength() > strongest.strength() || needs_other_copies;
         if self.durability == Durability::Auto && is_too_strong { strongest } else { self.clone() }
     }

@@ -211,6 +211,9 @@ fn failures_write(policy: &Policy, counts: &Counts) -> usize {
     match policy.writers {
         Writers::Any => counts.regions.saturating_sub(counts.acks),
         Writers::Home(_) if !policy.failover.is_auto() => 0,
+        Writers::Home(_) if policy.ack == Ack::InSync => {
+            (counts.cluster.saturating_sub(1) / 2).min(counts.regions.saturating_sub(1))
+        }
         // Most regions must agree that the home is lost, and those that agree must have every acknowledged write.
         Writers::Home(_) => {
             let without_loss = if counts.acks > 1 { counts.acks - 1 } else { counts.regions.saturating_sub(1) };
@@ -237,6 +240,7 @@ fn failures_read(policy: &Policy, counts: &Counts) -> usize {
 fn write_waits(policy: &Policy, counts: &Counts) -> String {
     let acks = match counts.acks {
         _ if policy.ack == Ack::Leases => "1 round trip to the farthest region".to_owned(),
+        0 | 1 if policy.ack == Ack::InSync => "1 round trip within the region, to its other nodes".to_owned(),
         0 | 1 if policy.ack.zones() == 2 => "1 round trip within the region, to another zone".to_owned(),
         0 | 1 if policy.ack.zones() > 2 => {
             format!("1 round trip within the region, to {} other zones", policy.ack.zones() - 1)
@@ -318,6 +322,9 @@ fn lost_with_a_region(counts: &Counts, measured: &Measured) -> (String, Option<u
 fn lost_with_a_machine(policy: &Policy, topology: &Topology, counts: &Counts) -> String {
     if counts.acks > 1 {
         return "no acknowledged writes: other regions store each write".to_owned();
+    }
+    if policy.ack == Ack::InSync && policy.regions(topology).iter().any(|region| region.nodes > 1) {
+        return "no acknowledged writes: the other nodes of the region store each write".to_owned();
     }
     if policy.ack.zones() > 1 {
         return format!("no acknowledged writes: {} zones of the region store each write", policy.ack.zones());

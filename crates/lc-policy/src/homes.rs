@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
 
 use crate::{
-    DEFAULT_TABLE, Handover, Home, Moving, Policy, RemoteCutoff, TemporaryPrimary, Witnesses, Writers, parent_of,
+    DEFAULT_TABLE, Handover, Home, Moving, Policy, RemoteCutoff, TemporaryPrimary, Uncounted, Witnesses, Writers,
+    parent_of,
 };
 
 /// The primaries of home regions, and the entries at which they start.
@@ -39,6 +40,10 @@ pub struct Homes {
     pub moving: BTreeMap<String, Moving>,
     /// The latest report of each node.
     pub witnesses: BTreeMap<NodeId, Witnesses>,
+    /// The nodes that do not count as copies.
+    pub uncounted: BTreeMap<NodeId, Uncounted>,
+    /// For each of these nodes, the primaries that have yet to confirm its return.
+    pub confirmers: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// The nodes that stand in for the usual primary of a home, by table and home.
     pub temporary: Vec<TemporaryPrimary>,
     /// For tables whose `writers` dial names a temporary primary's region: the regions that it named before.

@@ -5,6 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use lc_core::NodeId;
 use serde::{Deserialize, Serialize};
 
+use crate::CountStep;
+
 /// A step that a node proposes about itself. Each can arrive late or twice.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -43,6 +45,8 @@ pub enum PrimaryStep {
         /// The last entry of each of the node's replicas that may have changed the tables.
         last: Vec<(u16, u64)>,
     },
+    /// Changes which nodes count as copies.
+    Count(CountStep),
 }
 
 /// A direct move whose previous primary has not recorded its last entry yet.

@@ -13,7 +13,7 @@ pub enum Strength {
     OneNode,
     /// A second node has each write, but only an operator can make it the primary.
     TwoNodes,
-    /// Another zone of the home region has each write, and takes over by itself.
+    /// Another node has each write, and takes over by itself.
     Zone,
     /// A majority of regions has each write, and one of them takes over by itself.
     Region,
@@ -30,50 +30,31 @@ impl Policy {
         }
     }
 
-    /// The most that the table's writes could survive with its home and placement. Regions that have not joined do not count.
-    pub fn strength_max(&self, topology: &Topology) -> Strength {
-        match self.regions(topology)[..] {
-            _ if self.writers == Writers::Any => Strength::OneNode,
-            [] => Strength::OneNode,
-            [only] => of_one_region(only),
-            [_, _] => Strength::TwoNodes,
-            _ => Strength::Region,
-        }
-    }
-
-    /// The same table with the `ack`, `failover` and kind of writers that give this strength. It keeps its read leases,
-    /// and those of its preferred successors that store it.
-    #[must_use]
-    pub fn with_strength(&self, strength: Strength, topology: &Topology) -> Policy {
-        let ack = match strength {
-            Strength::OneNode => Ack::Local,
-            Strength::TwoNodes if self.regions(topology).len() > 1 => Ack::Majority,
-            Strength::TwoNodes | Strength::Zone => Ack::Zones(2),
-            Strength::Region if self.ack == Ack::Leases => Ack::Leases,
-            Strength::Region => Ack::Majority,
-        };
-        let successors = self.failover.successors().iter().filter(|region| self.placement.holds(region));
-        let failover =
-            if strength >= Strength::Zone { Failover::Auto(successors.cloned().collect()) } else { Failover::Manual };
-        Policy { consensus: strength == Strength::Region, ack, failover, ..self.clone() }
-    }
-
-    /// The same table with the strongest dials that the cluster allows it by default.
+    /// The same table with the strongest `ack`, `failover` and kind of writers that its home and placement allow. Nodes
+    /// that have never had the data do not count. It keeps its read leases, and its preferred successors that store it.
     #[must_use]
     pub fn strongest(&self, topology: &Topology) -> Policy {
-        let strength = match self.strength_max(topology) {
-            // A second node could not take over, and the primary would stop without it.
-            Strength::TwoNodes => Strength::OneNode,
-            strength => strength,
+        let topology = topology.without_joining();
+        let nodes = |region: &Region| region.nodes.max(region.zone_count());
+        let (ack, consensus, is_auto) = match self.regions(&topology)[..] {
+            _ if self.writers == Writers::Any => (Ack::Local, false, false),
+            [_, _, _, ..] if self.ack == Ack::Leases => (Ack::Leases, true, true),
+            [_, _, _, ..] => (Ack::Majority, true, true),
+            [only] if only.zone_count() >= REGIONS_FOR_FAILOVER => (Ack::Zones(2), false, true),
+            ref few if topology.lacks_in_sync || few.iter().copied().map(nodes).sum::<usize>() < 2 => {
+                (Ack::Local, false, false)
+            }
+            _ => (Ack::InSync, false, topology.allows_failover()),
         };
-        self.with_strength(strength, topology)
+        let successors = self.failover.successors().iter().filter(|region| self.placement.holds(region));
+        let failover = if is_auto { Failover::Auto(successors.cloned().collect()) } else { Failover::Manual };
+        Policy { consensus, ack, failover, ..self.clone() }
     }
-}
 
-fn of_one_region(region: &Region) -> Strength {
-    match region.zone_count() {
-        REGIONS_FOR_FAILOVER.. => Strength::Zone,
-        2 => Strength::TwoNodes,
-        _ => Strength::OneNode,
+    /// Whether a table that follows its cluster should change from `old` to these, its [strongest](Policy::strongest) dials.
+    /// At the same strength, another `ack` fits the nodes better: two zones of the home do not include a second region.
+    pub fn improves_on(&self, old: &Policy) -> bool {
+        let fits_better = self.strength() == old.strength() && !self.consensus && self.ack != old.ack;
+        self.strength() > old.strength() || fits_better
     }
 }

@@ -14,6 +14,12 @@ pub struct Topology {
     /// Round trips as measured, ms, by (from, to); one way round is enough.
     #[serde(default, with = "round_trips")]
     pub rtt_ms: BTreeMap<(String, String), f64>,
+    /// The regions without the nodes that have never had the data; `None` if there is no such node.
+    #[serde(skip)]
+    pub filled: Option<Vec<Region>>,
+    /// True while some node may run a release that does not know `ack=in-sync`.
+    #[serde(skip)]
+    pub lacks_in_sync: bool,
 }
 
 /// A region's name, location and jurisdictions.
@@ -103,6 +109,12 @@ impl Topology {
         self.regions.iter().find(|region| region.name == name)
     }
 
+    /// The same without the nodes that have never had the data.
+    #[must_use]
+    pub fn without_joining(&self) -> Topology {
+        Topology { regions: self.filled.as_ref().unwrap_or(&self.regions).clone(), filled: None, ..self.clone() }
+    }
+
     /// The number of nodes; 0 if it is unknown.
     pub fn node_count(&self) -> usize {
         self.regions.iter().map(|region| region.nodes).sum()
@@ -184,7 +196,11 @@ mod tests {
 
     fn topology() -> Topology {
         let regions = vec![Region::at("us-east", 38.95, -77.45), Region::at("eu-west", 53.35, -6.26)];
-        Topology { regions, rtt_ms: [(("us-east".to_owned(), "eu-west".to_owned()), 80.5)].into() }
+        Topology {
+            regions,
+            rtt_ms: [(("us-east".to_owned(), "eu-west".to_owned()), 80.5)].into(),
+            ..Topology::default()
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ fn three_regions() -> Topology {
     let rtt = |from: &str, to: &str, ms| ((from.to_owned(), to.to_owned()), ms);
     let rtt_ms =
         [rtt("us-east", "eu-west", 81.2), rtt("us-east", "ap-northeast", 157.4), rtt("eu-west", "ap-northeast", 208.9)];
-    Topology { regions, rtt_ms: rtt_ms.into() }
+    Topology { regions, rtt_ms: rtt_ms.into(), ..Topology::default() }
 }
 
 fn of_size(count: usize) -> Topology {

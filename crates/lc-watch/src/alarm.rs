@@ -63,6 +63,8 @@ pub enum Kind {
     NoWrites,
     /// Another node than the usual one is the primary of a table.
     TemporaryPrimary,
+    /// A node does not count as a copy until it has caught up.
+    FewerCopies,
     /// A failover has discarded writes, and they are still listed.
     Stranded,
     /// A transaction has kept keys locked for far longer than it should take.
@@ -158,6 +160,7 @@ impl Kind {
             Kind::Catalogue => "catalogue",
             Kind::NoWrites => "no-writes",
             Kind::TemporaryPrimary => "temporary-primary",
+            Kind::FewerCopies => "fewer-copies",
             Kind::Stranded => "stranded",
             Kind::Locks => "locks",
             Kind::ArchiveLag => "archive-lag",

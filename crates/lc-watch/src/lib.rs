@@ -22,7 +22,7 @@ pub use figures::{FIGURES, FILE_BYTES, Figure, Figures, ROW_BYTES};
 pub use outbox::{Deliveries, Failure, Outbox};
 pub use reading::{
     BrokenDisk, Budget, Certificate, Peer, PeerState, PoppedTwice, Reading, Shortfall, SqlDatabase, TemporaryPrimary,
-    Thresholds,
+    Thresholds, UncountedNode,
 };
 pub use rules::archive::Archive;
 pub use rules::routing::RoutingProblems;

@@ -94,6 +94,8 @@ pub struct Reading {
     pub broken_disks: Vec<BrokenDisk>,
     /// Nodes that stand in for the usual primary of a home.
     pub temporary_primaries: Vec<TemporaryPrimary>,
+    /// Nodes that do not count as copies.
+    pub uncounted_nodes: Vec<UncountedNode>,
     /// The number of listed stranded writes, for each table that has some.
     pub stranded_writes: BTreeMap<String, u64>,
     /// The age of the oldest lock of a transaction at this node, ms.
@@ -147,6 +149,17 @@ pub struct BrokenDisk {
     pub region: String,
     /// The fault, in words.
     pub fault: String,
+}
+
+/// A node that does not count as a copy.
+#[derive(Clone, Debug, Default)]
+pub struct UncountedNode {
+    /// Its id.
+    pub node: u16,
+    /// True if it has never had the data.
+    pub is_joining: bool,
+    /// A sentence that names the node and the reason.
+    pub text: String,
 }
 
 /// A node that executes the writes of a home region in place of the region's usual primary.

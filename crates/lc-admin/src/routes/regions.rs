@@ -74,6 +74,24 @@ pub(super) static ROUTES: &[Route] = &[
         answer: |asked| Box::pin(lose(asked)),
     },
     Route {
+        verb: Verb::Post,
+        path: "/v1/continue-alone",
+        group: Group::Regions,
+        right: Needs::Right(Right::Admin),
+        scope: Scope::Named,
+        summary: "Lets this node commit without the unreachable half of the cluster, and take over its tables with `ack=in-sync`. The unreachable nodes stay in the cluster.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives {
+            status: 200,
+            meaning: "The nodes that were left behind.",
+            body: Body::Json("ContinuedAlone"),
+        }],
+        problems: &[Kind::CONFLICT],
+        answer: |asked| Box::pin(continue_alone(asked)),
+    },
+    Route {
         verb: Verb::Get,
         path: "/v1/stranded",
         group: Group::Regions,
@@ -235,6 +253,10 @@ async fn remove(asked: &mut Asked) -> Result<Response, Problem> {
 async fn lose(asked: &mut Asked) -> Result<Response, Problem> {
     let (name, body): (String, Value) = (asked.place_text("region")?, asked.order_json().await?);
     change(asked, StatusCode::OK, async move |node| node.lose_region(&name, &body).await).await
+}
+
+async fn continue_alone(asked: &mut Asked) -> Result<Response, Problem> {
+    change(asked, StatusCode::OK, async move |node| node.continue_alone().await).await
 }
 
 async fn stranded(asked: &mut Asked) -> Result<Response, Problem> {

@@ -97,6 +97,8 @@ impl Catalogue {
         if invitation.remote.is_some() {
             self.regions.remove(&invitation.region);
             self.nodes.entry(node.0).and_modify(|node| node.remote = invitation.remote);
+        } else {
+            self.stop_counting(node.0, lc_policy::Absence::Joining);
         }
         let invitation = self.invitations.get_mut(token_hash).expect("found above");
         invitation.used = Some(Used { instance: newcomer.instance, at_ms: command.at_ms });

@@ -15,7 +15,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_policy::{Ack, DiscardedRange, Home, Policy, Round, Writers};
+use lc_policy::{Absence, Ack, DiscardedRange, Home, Policy, Round, Writers};
 use serde::{Deserialize, Serialize};
 
 use super::{Catalogue, Done};
@@ -143,7 +143,7 @@ impl Catalogue {
         let mut after = self.clone();
         let mut taken = Vec::new();
         for table in tables {
-            if after.give_place(command, &table, &lost, &attempt, take.to.as_deref())? {
+            if after.give_place(command, &table, &lost, &attempt, take)? {
                 taken.push(table);
             }
         }
@@ -175,7 +175,9 @@ impl Catalogue {
 
     /// The tables with automatic failover for which the fences are enough, as they are for their companions.
     fn ready_for_failover<'a>(&'a self, lost: &'a Node, attempt: &Attempt) -> Vec<&'a str> {
-        let automatic = self.primary_tables_of(lost).filter(|(_, policy)| policy.failover.is_auto());
+        let is_asked = |policy: &Policy| policy.ack == Ack::InSync && self.is_left_behind(lost.id);
+        let automatic =
+            self.primary_tables_of(lost).filter(|(_, policy)| policy.failover.is_auto() || is_asked(policy));
         let (ready, waiting): (Vec<_>, Vec<_>) =
             automatic.partition(|table| self.why_not_enough(lost, attempt, *table, false).is_none());
         let must_wait = |policy: &Policy| waiting.iter().any(|(_, other)| self.are_companions(policy, other));
@@ -214,9 +216,10 @@ impl Catalogue {
         table: &str,
         lost: &Node,
         attempt: &Attempt,
-        to: Option<&str>,
+        take: &Promotion,
     ) -> Result<bool, Refused> {
         let (_, placed) = self.declared_table(table)?;
+        let to = take.to.as_deref();
         let holders: Vec<(&Node, FencedAt)> = attempt
             .fences
             .iter()
@@ -245,6 +248,7 @@ impl Catalogue {
         };
         let able = holders.iter().filter(|(node, _)| node.region == lost.region || may_succeed(node));
         let able = able.filter(|(node, _)| self.can_write(node.id));
+        let able = able.filter(|(node, _)| take.accept_loss || homes.counts(node.id, placed.policy.ack));
         let able = able.filter(|(node, _)| to.is_none_or(|to| node.region == to));
         if homes.is_primary(table, &placed.policy, &lost.region, lost.id) {
             let Some((heir, _)) = able.min_by_key(|holder| rank(holder)) else { return Ok(false) };
@@ -278,9 +282,10 @@ impl Catalogue {
     fn why_no_quorum(&self, lost: &Node, attempt: &Attempt, table: &str) -> Option<String> {
         let fenced = |node: NodeId| attempt.fences.contains_key(&node.0);
         if self.level() >= Level::HANDOVER {
-            let fences = |node: NodeId| {
-                (fenced(node) || self.excluded_after(lost.id, node).is_some()) && self.is_known_to(lost.id, table, node)
-            };
+            // An operator has answered for a primary that was left behind.
+            let is_known = |node: NodeId| self.is_left_behind(lost.id) || self.is_known_to(lost.id, table, node);
+            let fences =
+                |node: NodeId| (fenced(node) || self.excluded_after(lost.id, node).is_some()) && is_known(node);
             let (agreed, nodes, id) = (attempt.fences.len(), self.active_nodes().count(), lost.id.0);
             let why = || {
                 format!("only {agreed} of {nodes} nodes have agreed that node {id} has failed, which is not a majority")
@@ -313,7 +318,7 @@ impl Catalogue {
         let fenced = |node: &Node| {
             attempt.fences.contains_key(&node.id.0) || self.excluded_after(lost.id, node.id).is_some_and(is_held)
         };
-        let all_of = |region: &str| self.active_nodes().filter(|node| node.region == region).all(fenced);
+        let all_of = |region: &str| self.filled_nodes_in(region).all(fenced);
         let whole: BTreeSet<&String> = self.regions.keys().filter(|region| all_of(region)).collect();
         let missing = || {
             let nodes = self.active_nodes().filter(|node| !fenced(node) && node.id != lost.id);
@@ -329,7 +334,11 @@ impl Catalogue {
         if let Some(node) = witnesses.find(|node| !attempt.fences.contains_key(node)) {
             return Some(format!("the table was moving, and node {node} may have later writes but has not agreed"));
         }
-        let holders: Vec<&String> = self.regions.keys().filter(|region| policy.placement.holds(region)).collect();
+        if policy.ack == Ack::InSync {
+            return self.why_no_copy(attempt, policy);
+        }
+        let holds = |region: &&String| policy.placement.holds(region) && self.filled_nodes_in(region).next().is_some();
+        let holders: Vec<&String> = self.regions.keys().filter(holds).collect();
         // Every set of regions that may have acknowledged a write includes one that has fenced the primary.
         let acks = policy.ack.needed(holders.len());
         let needed = (holders.len() + 1).saturating_sub(acks);
@@ -352,11 +361,24 @@ impl Catalogue {
         })
     }
 
+    /// With `ack=in-sync` each node that counts has every commit, so the fence of one of them is enough.
+    fn why_no_copy(&self, attempt: &Attempt, policy: &Policy) -> Option<String> {
+        let is_copy = |node: &Node| policy.placement.holds(&node.region) && self.uncounted(node.id).is_none();
+        let has_copy = self.active_nodes().any(|node| is_copy(node) && attempt.fences.contains_key(&node.id.0));
+        (!has_copy).then(|| "every node that has agreed may lack commits; see `lightcone region list`".to_owned())
+    }
+
+    /// The nodes of a region, without those that have never had the data.
+    fn filled_nodes_in<'a>(&'a self, region: &'a str) -> impl Iterator<Item = &'a Node> {
+        let is_joining = |node: &Node| self.uncounted(node.id).is_some_and(|it| it.reason == Absence::Joining);
+        self.active_nodes().filter(move |node| node.region == region && !is_joining(node))
+    }
+
     /// Whether a write acknowledged by zones of the failed node's region may be in none of the zones that have fenced
     /// it. If no zone has, the whole region has failed.
     fn lacks_zones(&self, lost: &Node, attempt: &Attempt, fenced: &dyn Fn(&Node) -> bool, ack: Ack) -> bool {
         let mut zones: BTreeMap<Option<String>, bool> = BTreeMap::new();
-        for node in self.active_nodes().filter(|node| node.region == lost.region) {
+        for node in self.filled_nodes_in(&lost.region) {
             *zones.entry(node.zone_name()).or_insert(true) &= fenced(node);
         }
         let has = zones.values().filter(|whole| **whole).count();
@@ -366,7 +388,7 @@ impl Catalogue {
     }
 
     /// The tables for which a node is a primary, with their dials.
-    fn primary_tables_of<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = (&'a str, &'a Policy)> {
+    pub(super) fn primary_tables_of<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = (&'a str, &'a Policy)> {
         let homes = self.homes();
         let is_primary = move |table: &str, policy: &Policy| {
             let Writers::Home(home) = &policy.writers else { return false };

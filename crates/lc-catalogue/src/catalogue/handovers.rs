@@ -22,6 +22,7 @@ impl Catalogue {
                 PrimaryStep::FinishHandover { from, version, last } => {
                     self.finish_handover(command, *from, *version, *last)?
                 }
+                PrimaryStep::Count(step) => self.count_step(step)?,
                 PrimaryStep::Release { from, version, last } => self.release(*from, *version, last),
                 PrimaryStep::CancelHandover { from, version } => self.take_handover(*from, *version).is_some(),
             };
@@ -89,6 +90,7 @@ impl Catalogue {
             && homes.is_primary(table, policy, &old.region, old.id)
             && self.homes_of(homes, table).iter().any(has_keys)
             && policy.placement.holds(&new.region)
+            && homes.counts(new.id, policy.ack)
             && (old.region == new.region || homes.may_become_primary(table, policy, &new.region, new.id));
         is_valid.then_some((old, new))
     }

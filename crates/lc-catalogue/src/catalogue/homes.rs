@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Level, NodeId, ReplicaId, VersionVector};
 use lc_policy::{
-    Durability, Failback, Handover, Home, Homes, Moving, Placement, Policy, Read, RemoteCutoff, Witnesses, Writers,
+    Ack, Durability, Failback, Handover, Home, Homes, Moving, Placement, Policy, Read, RemoteCutoff, Uncounted,
+    Witnesses, Writers,
 };
 use serde::{Deserialize, Serialize};
 
@@ -60,6 +61,12 @@ pub(super) struct Primaries {
     /// The latest report of each node.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) witnesses: BTreeMap<u16, Witnesses>,
+    /// The nodes that do not count as copies.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) uncounted: BTreeMap<u16, Uncounted>,
+    /// When a joining node last began to count, Unix ms; 0: never.
+    #[serde(default, skip_serializing_if = "is_never")]
+    pub(super) filled_ms: u64,
 }
 
 #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde gives a reference")]
@@ -103,6 +110,7 @@ impl Primaries {
             moving.to = moving.to.filter(|to| *to != node);
             moving.witnesses.remove(&node);
         }
+        self.uncounted.remove(&node);
         self.witnesses.remove(&node);
         for witnesses in self.witnesses.values_mut() {
             witnesses.known.remove(&node);
@@ -141,6 +149,7 @@ impl Catalogue {
             floors: floors.collect(),
             before_consensus: before.collect(),
             remote_cutoffs: self.primaries.remote_cutoffs.clone(),
+            uncounted: self.primaries.uncounted.iter().map(|(node, it)| (NodeId(*node), it.clone())).collect(),
             restored_ms: if self.restored.is_some() { self.generation() } else { 0 },
             ..Homes::default()
         }
@@ -194,6 +203,7 @@ impl Catalogue {
         let needs_lease = policy.failover.is_auto() || policy.read == Read::Strong;
         let (level, dial) = match &policy.writers {
             _ if policy.durability == Durability::Auto => (Level::SAFE_DEFAULTS, "durability=auto".to_owned()),
+            _ if policy.ack == Ack::InSync => (Level::SAFE_DEFAULTS, format!("ack={}", policy.ack)),
             _ if policy.consensus => (Level::CONSENSUS, "writers=consensus".to_owned()),
             _ if policy.rehome.window().is_some() => (Level::CONSENSUS, format!("rehome={}", policy.rehome)),
             _ if policy.cache.bytes_max().is_some() => (Level::CONSENSUS, format!("cache={}", policy.cache)),
@@ -275,7 +285,8 @@ impl Catalogue {
         let mut heirs = Vec::from_iter(self.regions.keys().filter(|region| *region != gone).cloned());
         // The logs of earlier releases must give the same catalogue here.
         if self.level() >= Level::APPLICATIONS {
-            heirs.sort_by_key(|region| !serves(region));
+            let lacks = |region: &String| primaries.get(region).is_some_and(|id| self.uncounted(*id).is_some());
+            heirs.sort_by_key(|region| (lacks(region), !serves(region)));
         }
         heirs
     }

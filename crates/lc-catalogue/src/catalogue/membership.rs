@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use lc_core::{Level, NodeId, Numbering};
-use lc_policy::{DEFAULT_TABLE, Policy, Topology, Writers};
+use lc_policy::{Absence, DEFAULT_TABLE, Policy, Topology, Writers};
 
 use super::{Catalogue, Cluster, Done};
 use crate::placements::{Placed, Regions, refuse_last};
@@ -80,6 +80,7 @@ impl Catalogue {
             self.check_new_node(claim)?;
             self.check_remote_region(&claim.region, None)?;
             self.admit(command.at_ms, claim);
+            self.stop_counting(claim.node.0, Absence::Joining);
             return Ok(Done::changed(outcome));
         };
         check_same_node(known, claim)?;
@@ -230,6 +231,7 @@ impl Catalogue {
         // The node was ready with its old data, so the preparation ends.
         self.preparation = None;
         self.forget_arrivals_at(id);
+        self.stop_counting(id.0, Absence::Reinitialized);
         Ok(Done::changed(Outcome::Renewed { node: id, incarnation }))
     }
 

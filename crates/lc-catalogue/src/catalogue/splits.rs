@@ -198,6 +198,9 @@ impl Catalogue {
         if let Some(node) = self.active_nodes().find(|node| node.instance.is_none()) {
             return Some(format!("node {} has not started yet", node.id.0));
         }
+        if let Some(node) = self.primaries.uncounted.keys().next() {
+            return Some(format!("node {node} has not caught up yet"));
+        }
         let primaries = &self.primaries;
         let fails_over = self.active_nodes().any(|node| self.is_being_fenced(node.id));
         // Both halves inherit a purge, which may not be due for a day, and takes hours in a large bucket.

@@ -38,9 +38,9 @@ impl Catalogue {
         true
     }
 
-    /// The votes of all active nodes.
-    pub(super) fn votes(&self) -> Votes {
-        Votes::of(self.active_nodes().map(|node| (node.id, node.region.as_str())))
+    /// The votes of all nodes that have one.
+    pub fn votes(&self) -> Votes {
+        Votes::of(self.active_nodes().filter(|node| self.has_vote(node.id)).map(|node| (node.id, node.region.as_str())))
     }
 
     /// True if `primary` is sure to know `peer`. A primary that has not heard of a new node counts votes without it, so the new node must not help to fence it.

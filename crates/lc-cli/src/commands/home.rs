@@ -63,7 +63,7 @@ const NEXT_STEPS: NextSteps<'static> = &[
     ),
     (
         "unavailable",
-        "if half of the regions or more have failed permanently, run `lightcone region remove REGION \
+        "`lightcone region continue-alone` continues without one of two regions; if more have failed permanently, run `lightcone region remove REGION \
          --without-majority` so that the remaining regions can continue",
     ),
 ];

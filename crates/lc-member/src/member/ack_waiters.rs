@@ -7,14 +7,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lc_core::{Dot, NodeId, ReplicaId, VersionVector};
 use lc_db::{AckRequirement, Among, is_among};
-use lc_policy::{Copies, DiscardedRange, Tables};
+use lc_policy::{Ack, Copies, DiscardedRange, Tables};
 use lc_repl::{Input, PeerView, Replicator, Time};
 
 use super::Member;
 use super::commit::Dependency;
 use super::reads::requests::{Delivered, Requests, Settled, Ticket};
 use super::slices::batches::Received;
-use crate::Settings;
+use crate::{Peer, Settings};
 
 /// Writes that wait, grouped by the copies they need, and in each group in the order in which they were executed.
 #[derive(Default)]
@@ -22,8 +22,34 @@ pub(super) struct AckWaiters {
     pub(super) by_need: BTreeMap<Need, Vec<AckWaiter>>,
 }
 
-/// The copies, and the regions that count.
-pub(super) type Need = (Copies, Among);
+/// The copies, the regions that count, and how the need follows the nodes that count.
+pub(super) type Need = (Copies, Among, Counted);
+
+/// The nodes that are copies of a write.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Counted {
+    /// Any node, for keys without a home.
+    Any,
+    /// The nodes that are not joining.
+    Filled,
+    /// The same nodes, in a majority of their regions.
+    Majority,
+    /// The same nodes, in all their regions.
+    All,
+    /// Every node that counts must have the write.
+    InSync,
+}
+
+fn need_of(required: &AckRequirement) -> Need {
+    let counted = match required.ack {
+        Ack::InSync => Counted::InSync,
+        _ if !required.has_home => Counted::Any,
+        Ack::Majority | Ack::Leases => Counted::Majority,
+        Ack::All => Counted::All,
+        Ack::Local | Ack::Zones(_) | Ack::Regions(_) => Counted::Filled,
+    };
+    (required.copies, required.among.clone(), counted)
+}
 
 pub(super) struct AckWaiter {
     pub(super) ticket: Ticket,
@@ -70,12 +96,12 @@ impl AckWaiters {
         }
         let peers = settings.peers.iter().map(|peer| &peer.region);
         let regions: BTreeSet<String> = peers.chain([&settings.region]).cloned().collect();
-        for ((need, among), mut holds) in std::mem::take(&mut self.by_need) {
+        for ((need, among, counted), mut holds) in std::mem::take(&mut self.by_need) {
             let stays =
                 |region: &&String| is_among(&among, region) && moved.iter().all(|table| table.is_held_in(region));
             let among: Among = Some(regions.iter().filter(stays).cloned().collect());
             holds.iter_mut().for_each(|hold| hold.ack_requirement.among = among.clone());
-            self.by_need.entry((need, among)).or_default().extend(holds);
+            self.by_need.entry((need, among, counted)).or_default().extend(holds);
         }
         self.by_need.values_mut().for_each(|holds| holds.sort_by_key(|hold| hold.dot.seq));
     }
@@ -92,6 +118,19 @@ impl Settings {
     /// How many zones of this region these nodes are in, this node's own zone among them.
     pub(super) fn zone_count_of(&self, nodes: &[NodeId]) -> usize {
         1 + nodes.iter().filter_map(|&node| self.other_zone_of(node)).collect::<BTreeSet<_>>().len()
+    }
+
+    /// The copies that `ack` means for a table with a home while nodes are joining. `None` if it means the usual ones.
+    pub(super) fn copies_among_filled(&self, tables: &Tables, ack: Ack, among: &Among) -> Option<Copies> {
+        let homes = tables.homes();
+        if !matches!(ack, Ack::Majority | Ack::Leases | Ack::All)
+            || !homes.uncounted.keys().any(|it| homes.is_joining(*it))
+        {
+            return None;
+        }
+        let nodes = self.peers.iter().map(|peer| (peer.node, &peer.region)).chain([(self.node, &self.region)]);
+        let filled = nodes.filter(|(node, region)| !homes.is_joining(*node) && is_among(among, region));
+        Some(Copies::Regions(ack.needed(filled.map(|(_, region)| region).collect::<BTreeSet<_>>().len())))
     }
 
     /// How many regions, or zones of this region, these nodes are in.
@@ -119,16 +158,21 @@ impl Member {
     ) -> Ticket {
         let ticket = self.exchange.requests.ticket();
         let deadline = now + Time::from_millis(ack_requirement.timeout_ms);
-        let need = (ack_requirement.copies, ack_requirement.among.clone());
+        let need = need_of(&ack_requirement);
+        // No peer will report anything if this node is the only copy.
+        let is_met = self.held_by(&need) == u64::MAX;
         let hold = AckWaiter { ticket, dot, ack_requirement, dependency, since: now, deadline };
         self.exchange.ack_waiters.by_need.entry(need).or_default().push(hold);
         self.replicate(now, Input::Hurry { seq: dot.seq }, &mut Vec::new());
+        if is_met {
+            self.release_holds(now);
+        }
         ticket
     }
 
     /// Whether there are as many copies of this node's last write as promised.
     pub(crate) fn has_copies(&self, ack_requirement: &AckRequirement) -> bool {
-        self.held_by(ack_requirement.copies, &ack_requirement.among) >= self.write_path.last_seq
+        self.held_by(&need_of(ack_requirement)) >= self.write_path.last_seq
     }
 
     /// The number of reachable nodes that have these writes on disk, among those whose region `counts`.
@@ -152,8 +196,8 @@ impl Member {
     /// Settles every write that enough regions have, after a peer has reported what it has.
     pub(super) fn release_holds(&mut self, now: Time) {
         let mut by_need = std::mem::take(&mut self.exchange.ack_waiters.by_need);
-        for ((need, among), holds) in &mut by_need {
-            let reached = self.held_by(*need, among);
+        for (whole_need @ (need, among, _), holds) in &mut by_need {
+            let reached = self.held_by(whole_need);
             let ready = holds.iter().take_while(|hold| hold.dot.seq <= reached).count();
             for hold in holds.drain(..ready) {
                 let regions = holders(&self.settings, &self.tables, &self.replicator, hold.dot, *need, among);
@@ -169,6 +213,8 @@ impl Member {
 
     /// Settles writes whose time is up with an error.
     pub(super) fn expire_holds(&mut self, now: Time) {
+        // The node for which a write has waited may have stopped counting.
+        self.release_holds(now);
         let mut by_need = std::mem::take(&mut self.exchange.ack_waiters.by_need);
         for holds in by_need.values_mut() {
             let (late, left): (Vec<_>, Vec<_>) =
@@ -200,18 +246,33 @@ impl Member {
     }
 
     /// The highest sequence number of this replica of which there are as many copies as needed, its own included.
-    fn held_by(&self, need: Copies, among: &Among) -> u64 {
-        let mut by_place: BTreeMap<&str, u64> = BTreeMap::new();
-        for (node, view) in self.replicator.peers() {
-            // A region outside of `among` hears of the write, but gets none of its contents.
-            // A failover does not wait for an excluded peer, so a copy there would not survive it.
-            let is_excluded = self.tables.homes().excludes(self.settings.node, node);
-            if is_excluded || !is_among(among, self.region_of(node)) || !is_whole_at(&self.tables, &view) {
-                continue;
-            }
+    fn held_by(&self, &(need, ref among, counted): &Need) -> u64 {
+        let (settings, homes) = (&self.settings, self.tables.homes());
+        let views = || self.replicator.peers().filter(|(_, view)| is_whole_at(&self.tables, view));
+        // A region outside of `among` hears of the write, but gets none of its contents.
+        let awaited = settings.peers.iter().filter(|peer| {
+            counted != Counted::Any
+                && homes.awaits(peer.node, counted == Counted::InSync)
+                && is_among(among, &peer.region)
+        });
+        let last_at = |peer: &Peer| views().find(|(node, _)| *node == peer.node).map_or(0, |it| it.1.have.get(self.me));
+        let at_awaited = awaited.map(last_at).min().unwrap_or(u64::MAX);
+        let need = match counted {
+            Counted::InSync => return at_awaited,
+            Counted::Majority => settings.copies_among_filled(&self.tables, Ack::Majority, among).unwrap_or(need),
+            Counted::All => settings.copies_among_filled(&self.tables, Ack::All, among).unwrap_or(need),
+            Counted::Any | Counted::Filled => need,
+        };
+        // A failover does not wait for an excluded or joining node, so a copy there would not survive it.
+        let is_copy =
+            |node: NodeId| !homes.excludes(settings.node, node) && (counted == Counted::Any || !homes.is_joining(node));
+        let own_place = if let Copies::Regions(_) = need { settings.region.as_str() } else { settings.zone.as_str() };
+        let mut by_place: BTreeMap<&str, u64> =
+            is_copy(settings.node).then_some((own_place, u64::MAX)).into_iter().collect();
+        for (node, view) in views().filter(|(node, _)| is_copy(*node) && is_among(among, self.region_of(*node))) {
             let place = match need {
-                Copies::Regions(_) => Some(self.region_of(node)).filter(|region| *region != self.settings.region),
-                Copies::Zones(_) => self.settings.other_zone_of(node),
+                Copies::Regions(_) => Some(self.region_of(node)),
+                Copies::Zones(_) => settings.other_zone_of(node),
             };
             let Some(place) = place else { continue };
             let reached = by_place.entry(place).or_default();
@@ -219,15 +280,12 @@ impl Member {
         }
         let mut reached: Vec<u64> = by_place.into_values().collect();
         reached.sort_unstable_by(|a, b| b.cmp(a));
-        match need.count().checked_sub(2) {
-            None => u64::MAX,
-            Some(others) => reached.get(others).copied().unwrap_or(0),
-        }
+        reached.get(need.count().saturating_sub(1)).copied().unwrap_or(0).min(at_awaited)
     }
 }
 
 /// Whether a peer has all of each write that its vector covers: it goes by no placement that is unknown here.
-pub(super) fn is_whole_at(tables: &Tables, view: &PeerView) -> bool {
+pub(crate) fn is_whole_at(tables: &Tables, view: &PeerView) -> bool {
     view.placement <= tables.version
 }
 

@@ -32,6 +32,7 @@ use lc_policy::{Ack, Copies, Homes, KeyClass, Placement, Table, Tables, Writers}
 use lc_repl::Time;
 
 use super::{Member, Outgoing, versions};
+use crate::Settings;
 use crate::unsynced::key_hash;
 use crate::wire::CommitRule;
 use dependency::under_present_tables;
@@ -100,6 +101,10 @@ impl Commits {
         self.guards.contains_key(table)
     }
 
+    fn is_in_sync(&self, table: &str) -> bool {
+        self.guards.get(table).is_some_and(|guard| guard.rule.is_in_sync)
+    }
+
     fn has_leases(&self, table: &str) -> bool {
         self.guards.get(table).is_some_and(|guard| guard.rule.has_leases)
     }
@@ -147,20 +152,19 @@ impl Commits {
 
 impl Guard {
     /// `None` if the table is not guarded. `regions` is the number of regions in the cluster.
-    fn of(table: &Table, regions: usize) -> Option<Guard> {
+    fn of(table: &Table, regions: usize, settings: &Settings, tables: &Tables) -> Option<Guard> {
         let policy = &table.policy;
         let (regions, among) = match &policy.placement {
             Placement::Everywhere => (regions, None),
             Placement::Regions(names) => (names.len(), Some(names.as_slice().into())),
         };
-        let rule = CommitRule { copies: policy.ack.copies(regions), among, has_leases: policy.ack == Ack::Leases };
+        let is_guarded = policy.writers != Writers::Any && policy.ack.copies(regions) > Copies::ONE;
+        let copies = settings.copies_among_filled(tables, policy.ack, &among).unwrap_or(policy.ack.copies(regions));
+        let rule =
+            CommitRule { copies, among, has_leases: policy.ack == Ack::Leases, is_in_sync: policy.ack == Ack::InSync };
         let leases = if rule.has_leases { read_leases::PROMISE } else { Time::ZERO };
         let timeout = Time::from_millis(policy.ack_timeout_ms) + leases;
-        (policy.writers != Writers::Any && rule.copies > Copies::ONE).then_some(Guard {
-            rule,
-            timeout,
-            is_outdated: false,
-        })
+        is_guarded.then_some(Guard { rule, timeout, is_outdated: false })
     }
 }
 
@@ -169,7 +173,9 @@ impl Member {
     pub(super) fn update_guards(&mut self, before: &Tables) {
         let nodes: Vec<NodeId> = self.settings.peers.iter().map(|peer| peer.node).chain([self.settings.node]).collect();
         let (regions, tables) = (self.settings.region_count_of(&self.tables, &nodes), self.tables.clone());
-        let guard = |table: &Arc<Table>| Some((Arc::from(table.name.as_str()), Guard::of(table, regions)?));
+        let guard = |table: &Arc<Table>| {
+            Some((Arc::from(table.name.as_str()), Guard::of(table, regions, &self.settings, &tables)?))
+        };
         let mut guards: BTreeMap<Arc<str>, Guard> = tables.iter().filter_map(guard).collect();
         // A remote node receives only entries that no failover can discard.
         guards.retain(|_, _| self.settings.as_remote(&self.tables).is_none());
@@ -298,6 +304,12 @@ pub(super) fn inherited_writes(member: &Member, table: &str) -> Vec<(Arc<str>, D
 
 /// Whether the catalogue's changes concern only the health of nodes, and leave every key with its primary.
 fn has_same_primaries(before: &Homes, after: &Homes) -> bool {
-    let placed = |homes: &Homes| Homes { witnesses: BTreeMap::new(), rounds: BTreeMap::new(), ..homes.clone() };
+    let placed = |homes: &Homes| Homes {
+        witnesses: BTreeMap::new(),
+        rounds: BTreeMap::new(),
+        uncounted: BTreeMap::new(),
+        confirmers: BTreeMap::new(),
+        ..homes.clone()
+    };
     placed(before) == placed(after)
 }

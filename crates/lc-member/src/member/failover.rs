@@ -1,5 +1,6 @@
 //! Failover of home tables: leases, fencing, promotion of a successor, rollback of discarded writes, and handovers.
 
+pub(crate) mod counting;
 pub(crate) mod fencing;
 pub(crate) mod handovers;
 pub(crate) mod heartbeats;

@@ -9,7 +9,7 @@ pub(crate) mod outdated;
 use std::collections::BTreeMap;
 
 use lc_core::{NodeId, ReplicaId, VersionVector};
-use lc_policy::{RemoteNode, Tables, Votes, Writers};
+use lc_policy::{RemoteNode, Tables, Writers};
 use lc_repl::{PeerView, Replicator, Report, Time};
 
 use super::Member;
@@ -104,7 +104,7 @@ pub(super) fn final_entries(
     let (homes, settings) = (tables.homes(), settings);
     let nodes = settings.peers.iter().map(|peer| (peer.node, peer.region.as_str()));
     let nodes: Vec<(NodeId, &str)> = nodes.chain([(settings.node, settings.region.as_str())]).collect();
-    let votes = Votes::of(nodes.iter().copied());
+    let votes = settings.votes(tables);
     let views = replicator.peers().filter(|(_, view)| is_whole_at(tables, view));
     let mut have: BTreeMap<NodeId, VersionVector> = views.map(|(node, view)| (node, view.have)).collect();
     have.insert(settings.node, replicator.durable().clone());

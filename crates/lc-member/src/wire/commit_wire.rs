@@ -15,6 +15,8 @@ pub struct CommitRule {
     pub among: Among,
     /// Whether every holder of a read lease must have the write too.
     pub has_leases: bool,
+    /// Whether every node that counts must have the write, whatever `copies` says.
+    pub is_in_sync: bool,
 }
 
 /// A node's commit points, and its part in the read leases between it and the receiver.
@@ -49,6 +51,7 @@ pub(super) fn of(report: &CommitReport) -> CommitMessage {
         in_zones: matches!(rule.copies, Copies::Zones(_)),
         among: rule.among.as_deref().unwrap_or_default().to_vec(),
         has_leases: rule.has_leases,
+        is_in_sync: rule.is_in_sync,
         committed: pairs(committed),
     };
     let lease = |(process, sent_ns)| LeaseMessage { process, sent_ns, ..LeaseMessage::default() };
@@ -67,7 +70,10 @@ pub(super) fn decoded(message: CommitMessage) -> Result<CommitReport, FrameError
     let point = |point: PointMessage| {
         let copies = if point.in_zones { Copies::Zones } else { Copies::Regions }(point.copies as usize);
         let among = (!point.among.is_empty()).then(|| point.among.into());
-        Ok((CommitRule { copies, among, has_leases: point.has_leases }, vector(&point.committed)?))
+        Ok((
+            CommitRule { copies, among, has_leases: point.has_leases, is_in_sync: point.is_in_sync },
+            vector(&point.committed)?,
+        ))
     };
     let grant = |grant: LeaseMessage| {
         let request = (grant.process, grant.sent_ns);
@@ -110,6 +116,8 @@ struct PointMessage {
     has_leases: bool,
     #[prost(uint64, repeated, tag = "5")]
     committed: Vec<u64>,
+    #[prost(bool, tag = "6")]
+    is_in_sync: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -140,8 +148,11 @@ mod tests {
         let report = CommitReport {
             placement: 9,
             points: vec![
-                (CommitRule { copies: Copies::Regions(2), among, has_leases: true }, vector.clone()),
-                (CommitRule { copies: Copies::Zones(3), among: None, has_leases: false }, VersionVector::new()),
+                (CommitRule { copies: Copies::Regions(2), among, has_leases: true, is_in_sync: false }, vector.clone()),
+                (
+                    CommitRule { copies: Copies::Zones(3), among: None, has_leases: false, is_in_sync: true },
+                    VersionVector::new(),
+                ),
             ],
             applied: Some(Dot::new(ReplicaId(2), 5)),
             request: Some((1 << 60, 4)),

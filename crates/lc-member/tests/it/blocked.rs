@@ -126,6 +126,7 @@ fn the_time_of_a_long_write_does_not_count_towards_its_ack_timeout() {
         timeout_ms: 1000,
         among: None,
         has_id: false,
+        has_home: true,
     };
     let began = cluster.now(HOME);
     cluster.blocked.insert(HOME, Blocker::Script);

@@ -138,6 +138,7 @@ fn a_copy_on_an_excluded_peer_acknowledges_nothing() {
         timeout_ms: 500,
         among: None,
         has_id: false,
+        has_home: true,
     };
     cluster.hold(PRIMARY, ack_requirement);
     cluster.pass(600);

@@ -95,6 +95,7 @@ fn a_write_that_is_discarded_is_never_acknowledged_and_the_next_ones_come_behind
         timeout_ms: 9000,
         among: None,
         has_id: false,
+        has_home: true,
     };
     let ticket = cluster.hold(HOME, ack_requirement);
     let discard = DiscardedRange { replica: ReplicaId(1), after: 0, upto: 1000 };

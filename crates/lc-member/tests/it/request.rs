@@ -142,7 +142,14 @@ fn the_reply_to_a_repeated_request_waits_for_the_copies_of_the_earlier_one() {
 }
 
 fn two_regions() -> AckRequirement {
-    AckRequirement { ack: Ack::All, copies: Copies::Regions(2), timeout_ms: 1000, among: None, has_id: false }
+    AckRequirement {
+        ack: Ack::All,
+        copies: Copies::Regions(2),
+        timeout_ms: 1000,
+        among: None,
+        has_id: false,
+        has_home: false,
+    }
 }
 
 #[test]

@@ -31,7 +31,14 @@ fn cluster() -> Cluster {
 }
 
 fn ack_requirement(timeout_ms: u64) -> AckRequirement {
-    AckRequirement { ack: Ack::Zones(2), copies: Copies::Zones(2), timeout_ms, among: None, has_id: false }
+    AckRequirement {
+        ack: Ack::Zones(2),
+        copies: Copies::Zones(2),
+        timeout_ms,
+        among: None,
+        has_id: false,
+        has_home: false,
+    }
 }
 
 #[test]

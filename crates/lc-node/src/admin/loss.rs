@@ -67,15 +67,12 @@ impl Node {
             return Err(Refusal::invalid(format!("this cluster is not named {cluster:?}; nothing was changed")));
         }
         tracing::warn!(region, "reinitializing the control plane, because a majority of its nodes has failed");
-        let begun = self.control_plane.reinitialize().await;
-        begun.map_err(|error| Refusal::unavailable(format!("cannot reinitialize the control plane: {error}")))?;
-        self.lead().await?;
-        let removed = match node {
-            Some(node) => self.remove_node(node).await.map(|_| vec![node]),
-            None => self.remove_region(region, anew_in).await.map(|removed| removed.nodes),
-        };
-        match removed {
-            Ok(nodes) => (answer.removed, answer.nodes) = (true, Some(nodes)),
+        self.reinitialize_control_plane().await?;
+        let catalogue = self.control_plane.catalogue();
+        let of_region = catalogue.storing_nodes().filter(|it| it.region == region).map(|it| it.id.0);
+        let nodes: Vec<u16> = node.map_or_else(|| of_region.collect(), |node| vec![node]);
+        match self.remove(lost.removal(), &nodes).await {
+            Ok(_) => (answer.removed, answer.nodes) = (true, Some(nodes)),
             Err(refusal) => answer.in_the_way = Some(refusal.text),
         }
         Ok(answer)
@@ -139,7 +136,7 @@ impl Node {
     }
 
     /// Refuses if another remaining node should be asked instead, or a remaining node could not follow.
-    async fn check_newest(&self, peers: &[PeerStatus]) -> Result<(), Refusal> {
+    pub(super) async fn check_newest(&self, peers: &[PeerStatus]) -> Result<(), Refusal> {
         let up: Vec<&PeerStatus> = peers.iter().filter(|peer| peer.up).collect();
         if let Some(old) = up.iter().find(|peer| peer.link_version < LINK_VERSION) {
             let why = format!(
@@ -183,6 +180,11 @@ impl Node {
         };
         let (name, others) = (part.name(), if part.node.is_some() { "node" } else { "region" });
         let mut lost = vec![format!("writes that {name} has acknowledged and no other {others} has; {heard}")];
+        let uncounted = super::alone::uncounted_nodes(&self.control_plane.catalogue());
+        let remains = |node: u16| nodes().all(|peer| peer.node_id != node);
+        lost.extend(
+            uncounted.iter().filter(|it| remains(it.node)).map(|it| format!("committed writes, as {}", it.text)),
+        );
         let has_neighbour = part.node.is_some() && self.has_node_beside(part);
         let alone = if has_neighbour { Vec::new() } else { self.held_alone(part.region) };
         if !alone.is_empty() {
@@ -228,14 +230,16 @@ impl Node {
         alone.map(|table| table.name.clone()).collect()
     }
 
-    /// Returns once this node leads the group that it has founded.
-    async fn lead(&self) -> Result<(), Refusal> {
+    /// Founds the group again with this node alone, and returns once this node leads it.
+    pub(super) async fn reinitialize_control_plane(&self) -> Result<(), Refusal> {
+        let begun = self.control_plane.reinitialize().await;
+        begun.map_err(|error| Refusal::unavailable(format!("cannot reinitialize the control plane: {error}")))?;
         let until = self.now() + LEAD_MAX;
         while self.control_plane.status().leader != Some(self.config.node_id) {
             if self.now() > until {
                 return Err(Refusal::unavailable(
-                    "the control plane was reinitialized, but this node is not its leader yet; retry \
-                     `lightcone region remove` shortly",
+                    "the control plane was reinitialized, but this node is not its leader yet; repeat the command \
+                     shortly",
                 ));
             }
             tokio::time::sleep(Duration::from_millis(20)).await;

@@ -9,8 +9,13 @@ use lc_policy::{Ack, Failover, Home, Placement, PolicyChange, Writers, sql_parti
 use super::Refusal;
 use crate::Node;
 
+/// `in-sync` fits any number of nodes, and keeps a second copy if there is one. `earlier` is for a cluster that lacks it.
+fn ack_of_small_cluster(catalogue: &Catalogue, earlier: Ack) -> Ack {
+    if catalogue.topology().lacks_in_sync { earlier } else { Ack::InSync }
+}
+
 /// The dials that a statement or command has set last, if they were raised since.
-fn before_raising(table: &TableHistory) -> Option<PolicyChange> {
+fn before_raising(catalogue: &Catalogue, table: &TableHistory) -> Option<PolicyChange> {
     let now = table.policy()?;
     let changes =
         table.changes_of(durability_dials).filter(|(_, new)| new.policy.is_some() && !follows_removal(&new.note));
@@ -18,7 +23,7 @@ fn before_raising(table: &TableHistory) -> Option<PolicyChange> {
     let (first, _) = changes.into_iter().rev().take_while(|(_, note)| is_automatic(note)).last()?;
     Some(PolicyChange {
         writers: (now.consensus != first.consensus).then_some(Writers::Home(Home::Unsaid)),
-        ack: Some(first.ack),
+        ack: Some(if first.ack == Ack::Local { ack_of_small_cluster(catalogue, first.ack) } else { first.ack }),
         failover: Some(first.failover.clone()),
         ..PolicyChange::default()
     })
@@ -35,14 +40,15 @@ fn without_failover(catalogue: &Catalogue, table: &TableHistory) -> Option<Polic
     let follows = now.placement == Placement::Everywhere && (now.consensus || needs_zones && !has_regions);
     (follows && !is_operators).then(|| PolicyChange {
         writers: now.consensus.then_some(Writers::Home(Home::Unsaid)),
-        ack: Some(if has_regions { Ack::Majority } else { Ack::Local }),
+        ack: Some(ack_of_small_cluster(catalogue, if has_regions { Ack::Majority } else { Ack::Local })),
         failover: Some(Failover::Manual),
         ..PolicyChange::default()
     })
 }
 
 fn lowering(catalogue: &Catalogue, table: &TableHistory) -> Option<Change> {
-    let alteration = Alteration::Change(before_raising(table).or_else(|| without_failover(catalogue, table))?);
+    let alteration =
+        Alteration::Change(before_raising(catalogue, table).or_else(|| without_failover(catalogue, table))?);
     let (name, note) = (table.name().to_owned(), format!("{NOTE_OF_SQL}a cluster that shrinks"));
     Some(Change::AlterTable { name, alteration, expect_version: Some(table.version()), collapse: false, note })
 }

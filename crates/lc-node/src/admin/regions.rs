@@ -8,10 +8,11 @@ use std::time::Duration;
 use lc_api::invitations::{Invitations, KnownInvitation, Peer};
 use lc_api::regions::{Region, RegionNode, Regions, RemovedNode, RemovedRegion, Renewed};
 use lc_api::sessions::SessionKey;
-use lc_catalogue::{Catalogue, Change, Coordinates, Invitation, Outcome, Refused, Secret, TokenHash};
+use lc_catalogue::{Catalogue, Change, Command, Coordinates, Invitation, Outcome, Refused, Secret, TokenHash};
 use lc_core::{Level, NodeId};
 use lc_env::{Random, RealRandom};
 use lc_net::Address;
+use lc_policy::Absence;
 
 use super::{Refusal, RefusalKind};
 use crate::Node;
@@ -46,6 +47,30 @@ fn neighbour(node_id: u16, region: &str, addresses: &[Address], now: Option<Sock
     Some(Peer { node_id, region: region.to_owned(), address, name })
 }
 
+fn state_of(catalogue: &Catalogue, node: &lc_catalogue::Node) -> &'static str {
+    match catalogue.uncounted(node.id) {
+        _ if !node.is_active() => "left",
+        None => "active",
+        Some(it) if it.reason == Absence::Joining => "joining",
+        Some(_) => "behind",
+    }
+}
+
+/// Refuses a removal that would give a table a primary which may lack its commits.
+fn check_heirs(catalogue: &Catalogue, removal: &Command) -> Result<(), Refusal> {
+    let mut after = catalogue.clone();
+    // The proposal reports any other refusal.
+    let Some((table, heir)) = after.apply(removal).ok().and_then(|_| catalogue.incomplete_heir(&after)) else {
+        return Ok(());
+    };
+    Err(Refusal::conflict(format!(
+        "node {} in {} would become the primary of table {table}, but may lack its commits; nothing was removed. Wait \
+         until `lightcone region list` shows it as active, or accept the loss with `lightcone home failover {table} \
+         --to {} --accept-loss`",
+        heir.id.0, heir.region, heir.region
+    )))
+}
+
 /// An invitation that was made.
 pub(super) struct Invited {
     /// The invitation's id; not its token.
@@ -78,7 +103,7 @@ impl Node {
             let nodes = nodes.filter(|node| node.region == region.name).map(|node| RegionNode {
                 node_id: node.id.0,
                 address: node.address.clone(),
-                state: if node.is_active() { "active" } else { "left" }.to_owned(),
+                state: state_of(&catalogue, node).to_owned(),
                 started: Some(node.has_started()),
                 zone: node.zone_name(),
             });
@@ -169,12 +194,13 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let nodes = catalogue.storing_nodes().filter(|node| node.region == region).map(|node| node.id.0);
         let nodes: Vec<u16> = nodes.collect();
+        check_heirs(&catalogue, &self.catalogue_command(change.clone()))?;
         let still_voting = self.remove(change, &nodes).await?;
         Ok(RemovedRegion { region, nodes, still_voting })
     }
 
     /// Removes these nodes, and waits until they can be stopped. Returns those whose vote is still needed.
-    async fn remove(&self, change: Change, nodes: &[u16]) -> Result<Vec<u16>, Refusal> {
+    pub(super) async fn remove(&self, change: Change, nodes: &[u16]) -> Result<Vec<u16>, Refusal> {
         self.check_votes_can_end(nodes)?;
         let command = self.catalogue_command(change.clone());
         self.lower(self.lowerings(|catalogue| catalogue.preview(&command).is_ok()).0).await?;
@@ -218,7 +244,9 @@ impl Node {
 
     /// Removes one node for good. A region is removed with its last node.
     pub async fn remove_node(&self, node_id: u16) -> Result<RemovedNode, Refusal> {
-        let still_voting = self.remove(Change::RemoveNode { node: NodeId(node_id) }, &[node_id]).await?;
+        let change = Change::RemoveNode { node: NodeId(node_id) };
+        check_heirs(&self.control_plane.catalogue(), &self.catalogue_command(change.clone()))?;
+        let still_voting = self.remove(change, &[node_id]).await?;
         let catalogue = self.control_plane.catalogue();
         let region = catalogue.node(NodeId(node_id)).map(|node| node.region.as_str());
         Ok(RemovedNode { node_id, region: region.unwrap_or_default().to_owned(), still_voting })

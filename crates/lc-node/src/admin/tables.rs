@@ -67,6 +67,7 @@ impl Node {
         let policy = Policy { placement: standing.placement.clone(), ..dials.clone() };
         let (measured, topology) = (self.measured(name, &policy), self.topology());
         let mut explanation = explain_towards(&policy, standing.target.as_ref(), &topology, &measured);
+        super::alone::discount(&mut explanation, &self.control_plane.catalogue(), &policy, &measured);
         let has_tagged_keys = name != DEFAULT_TABLE && lc_policy::sql_database(name).is_none();
         if !policy.hash_tags && policy.placement != Placement::Everywhere && has_tagged_keys {
             explanation.warnings.push(format!(

@@ -104,7 +104,10 @@ impl Node {
         let (topology, mut warnings) = (catalogue.topology(), Vec::new());
         for table in catalogue.tables().iter().filter(|table| table.is_held_in(region)) {
             let holders = map.regions.keys().filter(|name| remains(name) && table.is_held_in(name)).count();
-            let needed = table.policy.ack.copies(table.policy.region_count(&topology)).regions();
+            let needed = match table.policy.ack {
+                lc_policy::Ack::InSync => 1,
+                ack => ack.copies(table.policy.region_count(&topology)).regions(),
+            };
             if holders < needed {
                 warnings.push(format!(
                     "table {} needs {needed} regions for a write, and {holders} would remain",

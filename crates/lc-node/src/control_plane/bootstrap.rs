@@ -44,7 +44,8 @@ pub(super) async fn take_part(node: Arc<Node>) {
         if known.is_none() || registered.as_ref() != Some(&claim) {
             registered = register(&node).await.then_some(claim);
         }
-        let nodes = control_plane.catalogue().active_nodes().count();
+        let voters = |catalogue: &Catalogue| catalogue.active_nodes().filter(|it| catalogue.has_vote(it.id)).count();
+        let before = voters(&control_plane.catalogue());
         if registered.is_some() {
             if control_plane.has_place(&control_plane.catalogue())
                 && let Err(error) = control_plane.settle_in().await
@@ -54,8 +55,8 @@ pub(super) async fn take_part(node: Arc<Node>) {
             electorate.match_members(&node).await;
         }
         pause = if registered.is_some() { PAUSE_MAX } else { (pause * 2).min(PAUSE_MAX) };
-        // The operator who has removed a node waits for the change of voters.
-        control_plane.wait_until(pause, |catalogue| catalogue.active_nodes().count() < nodes).await;
+        // The operator who has removed a node waits for the change of voters, and so does a stopping node.
+        control_plane.wait_until(pause, |catalogue| voters(catalogue) != before).await;
     }
 }
 

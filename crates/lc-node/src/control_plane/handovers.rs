@@ -2,17 +2,31 @@
 
 use std::time::Duration;
 
+use lc_core::NodeId;
+
 use crate::Node;
 
 impl Node {
-    /// Begins an orderly stop: hands this node's tables to other nodes, within 6 s. Clients are served meanwhile. If the future is dropped, the handover
+    /// Begins an orderly stop: hands this node's tables to other nodes, within 6 s, and lets them continue without it, within 3 s more. Clients are served meanwhile. If the future is dropped, the handover
     /// continues until the node stops.
     pub async fn hand_over(&self) {
         self.member.write().begin_stop();
         self.activity.stir(self.now());
-        if !self.is_primary() {
-            return;
+        if self.is_primary() {
+            self.hand_tables_over().await;
         }
+        // One of two voters must also lose its vote, or the other one could not change the catalogue.
+        let me = self.config.node_id;
+        let has_left = || {
+            let is_needed = self.member.read().is_needed_while_stopping(self.now());
+            let keeps_vote = self.control_plane.catalogue().has_vote(NodeId(me));
+            let status = self.control_plane.status();
+            !is_needed && (keeps_vote || !status.voters.contains(&me) && status.applied == status.last_index)
+        };
+        self.poll(LEAVE_WITHIN, has_left).await;
+    }
+
+    async fn hand_tables_over(&self) {
         let version = self.tables().version;
         self.poll(HAND_OVER_WITHIN, || !self.member.read().has_tables_to_hand_over(self.now())).await;
         if self.tables().version != version {
@@ -49,6 +63,8 @@ impl Node {
 const PAUSE: Duration = Duration::from_millis(10);
 /// A handover takes two decisions of the catalogue, about a second between continents.
 const HAND_OVER_WITHIN: Duration = Duration::from_secs(5);
+/// One change of the catalogue, and two of its voters.
+const LEAVE_WITHIN: Duration = Duration::from_secs(3);
 /// Longer than the largest round trip.
 const SPREADS_WITHIN: Duration = Duration::from_millis(500);
 const DRAIN_WITHIN: Duration = Duration::from_secs(2);

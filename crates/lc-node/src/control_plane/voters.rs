@@ -2,7 +2,7 @@
 //!
 //! With three or more regions one node of each votes, so a region that is lost costs one vote, however many nodes it had. Its other nodes learn: they get the
 //! catalogue, and count for no majority. One of them takes the vote over when the region's voter has been silent for a while. With one or two regions all
-//! nodes vote, because that survives more.
+//! nodes vote, because that survives more. A node that the catalogue has given no vote, such as a joining one, learns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,7 +39,8 @@ impl Reach {
 /// nothing in the middle of the change.
 fn choose(catalogue: &Catalogue, voters: &BTreeSet<u16>, reach: &Reach, leader: u16) -> BTreeSet<u16> {
     let mut regions: BTreeMap<&str, Vec<u16>> = BTreeMap::new();
-    for node in catalogue.active_nodes().filter(|node| !is_awaited(catalogue, node.id.0)) {
+    for node in catalogue.active_nodes().filter(|node| !is_awaited(catalogue, node.id.0) && catalogue.has_vote(node.id))
+    {
         // A node that never answered may never start, and must not count for a majority. Nor must one whose data
         // directory is unknown, such as a rejected restore: nothing would notice if it were emptied and forgot its votes.
         if voters.contains(&node.id.0) || reach.answering.contains(&node.id.0) && node.has_started() {

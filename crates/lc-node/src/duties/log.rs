@@ -1,7 +1,7 @@
 //! What the log says about the proposals of duties.
 
 use lc_catalogue::{Change, Outcome, Promotion};
-use lc_policy::PrimaryStep;
+use lc_policy::{CountStep, PrimaryStep};
 
 use crate::Node;
 use crate::admin::Refusal;
@@ -62,6 +62,13 @@ fn primary_step(step: &PrimaryStep) {
         PrimaryStep::CancelHandover { .. } => {
             tracing::warn!("the handover is cancelled: the next primary did not catch up in time");
         }
+        PrimaryStep::Count(CountStep::Stop { .. }) => tracing::info!("the other nodes continue without this node"),
+        PrimaryStep::Count(CountStep::Suspend { node, .. }) => {
+            tracing::warn!(node, "this peer is silent or lags, so writes continue without it");
+        }
+        PrimaryStep::Count(CountStep::BeginReturn { .. }) => tracing::info!("this node has caught up"),
+        PrimaryStep::Count(CountStep::Confirm { node, .. }) => tracing::info!(node, "this peer has every write"),
+        PrimaryStep::Count(CountStep::LeaveBehind { .. }) => {}
         PrimaryStep::Report(report) => tracing::info!(
             excluded = ?report.excluded,
             can_write = report.can_write,

@@ -119,13 +119,13 @@ impl Node {
         regions.insert(&status.region);
         let neighbours = up.filter(|peer| peer.region == status.region).filter_map(|peer| peer.zone.as_deref());
         let zones = neighbours.chain([status.zone.as_str()]).collect::<BTreeSet<&str>>().len();
-        let topology = self.control_plane.catalogue().topology();
-        let tables = self.tables();
+        let (all, tables) = (self.control_plane.catalogue().topology(), self.tables());
+        let filled = all.without_joining();
         let short = tables.iter().filter_map(|table| {
             let policy = &table.policy;
-            let holds = policy.regions(&topology);
+            let holds = policy.regions(if policy.writers == lc_policy::Writers::Any { &all } else { &filled });
             let in_reach = holds.iter().filter(|region| regions.contains(region.name.as_str())).count();
-            let why = missing(policy, holds.len(), in_reach, zones)?;
+            let why = self.why_no_copy(&table.name).or_else(|| missing(policy, holds.len(), in_reach, zones))?;
             // A table that this region does not have is the others' concern.
             holds.iter().any(|region| region.name == status.region).then(|| (table.name.clone(), why))
         });
@@ -143,6 +143,7 @@ pub fn linked_during_restore(node: &Node) -> BTreeSet<u16> {
 /// Why a table with so many regions cannot keep its promise with those in reach.
 fn missing(policy: &Policy, regions: usize, in_reach: usize, zones: usize) -> Option<String> {
     let asks = match policy.ack.copies(regions) {
+        _ if policy.ack == lc_policy::Ack::InSync => None,
         Copies::Regions(needed) if needed > in_reach => {
             Some((format!("ack={}", policy.ack), needed, in_reach, "region"))
         }

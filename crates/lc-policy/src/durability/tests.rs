@@ -48,11 +48,26 @@ fn a_new_table_gets_the_strongest_dials_of_its_own_placement() {
         ("placement=rome", THREE, "home(rome) local strong manual auto"),
         ("placement=kyiv", &[("kyiv", 3), ("oslo", 1)], "home(kyiv) zones(2) strong auto auto"),
         ("", &[("oslo", 3)], "home(oslo) zones(2) strong auto auto"),
+        ("", &[("oslo", 2)], "home(oslo) in-sync strong manual auto"),
+        ("", &[("kyiv", 1), ("oslo", 1)], "home(oslo) in-sync strong manual auto"),
+        ("", &[("kyiv", 1), ("oslo", 3)], "home(oslo) in-sync strong auto auto"),
+        ("placement=kyiv,oslo", THREE, "home(oslo) in-sync strong auto auto"),
     ] {
         assert_eq!(words(&created(dials, regions)), expected, "{dials}");
     }
     assert_eq!(created("", THREE).setting(Dial::Failback), "auto");
     assert!(created("", THREE).gives_up().is_empty());
+}
+
+#[test]
+fn dials_rise_only_as_far_as_the_nodes_with_data_and_their_releases_allow() {
+    let (table, two) = (created("placement=everywhere read=strong", &[("oslo", 1)]), topology(&THREE[..2]));
+    let growing = |filled: &[(&str, usize)]| Topology { filled: Some(topology(filled).regions), ..topology(THREE) };
+    assert_eq!(table.strongest(&growing(&[("oslo", 1)])), table);
+    assert_eq!(words(&table.strongest(&growing(&THREE[..2]))), "home(oslo) in-sync strong manual auto");
+    assert_eq!(table.strongest(&Topology { lacks_in_sync: true, ..two }), table);
+    let zoned = created("", &[("oslo", 3)]);
+    assert!(zoned.strongest(&topology(&[("kyiv", 1), ("oslo", 3)])).improves_on(&zoned));
 }
 
 #[test]

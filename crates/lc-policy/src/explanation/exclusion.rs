@@ -57,6 +57,9 @@ fn by_ack(ack: Ack) -> String {
         Ack::Leases => {
             "acknowledgements without a majority, and for about a second after a node becomes unreachable".to_owned()
         }
+        Ack::InSync => "writes after the crash of one of two nodes, until it returns or an operator runs `lightcone \
+            region continue-alone`; a third node makes that automatic"
+            .to_owned(),
         Ack::All => "acknowledgements while any of the table's regions is unreachable".to_owned(),
     }
 }

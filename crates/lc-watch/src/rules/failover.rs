@@ -13,6 +13,7 @@ pub(super) fn findings(reading: &Reading) -> Vec<Finding> {
         .chain(old_lock(reading))
         .chain(disks_of_peers(reading))
         .chain(temporary(reading))
+        .chain(fewer_copies(reading))
         .chain(stranded(reading))
         .collect()
 }
@@ -62,6 +63,14 @@ fn temporary(reading: &Reading) -> Vec<Finding> {
     by_table.into_iter().map(finding).collect()
 }
 
+fn fewer_copies(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
+    reading.uncounted_nodes.iter().map(|it| {
+        let action = "start that node if it is down; it counts once it has caught up: docs/operate/two-copies.md";
+        let finding = Finding::new(Kind::FewerCopies, Severity::Warning, &it.node.to_string(), it.text.clone(), action);
+        finding.after(if it.is_joining { JOINS_MS } else { 0 })
+    })
+}
+
 fn stranded(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     reading.stranded_writes.iter().map(|(table, count)| {
         let writes = if *count == 1 { "write" } else { "writes" };
@@ -86,6 +95,8 @@ fn old_lock(reading: &Reading) -> Option<Finding> {
 const OLD_LOCK_MS: u64 = 10_000;
 /// A node that starts or returns usually takes writes by then.
 const NO_WRITES_MS: u64 = 20_000;
+/// A node that joins a small database has its data by then.
+const JOINS_MS: u64 = 10_000;
 const STAYS_MS: u64 = 5000;
 /// A node that is restarted has its tables back by then.
 const RETURNS_MS: u64 = 60_000;

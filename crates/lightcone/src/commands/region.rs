@@ -6,6 +6,7 @@ pub(crate) mod remote_tables;
 
 use std::path::Path;
 
+use lc_api::regions::ContinuedAlone;
 use lc_api::residency::{NewJurisdictions, RegionJurisdictions};
 use lc_net::Fingerprint;
 use lc_node::admin::Invitation;
@@ -56,6 +57,7 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         RegionAction::Set { region, jurisdictions } => set_jurisdictions(&endpoint, region, jurisdictions).await?,
         RegionAction::Undrain { region } => drain::end(&endpoint, region).await?,
         RegionAction::Weight { region, weight } => drain::set_weight(&endpoint, region, *weight).await?,
+        RegionAction::ContinueAlone => continue_alone(&endpoint).await?,
         RegionAction::Invitations => {
             let body = endpoint.ask("GET", "/v1/invitations", None, &[]).await?;
             let text = invitations(&body.list("invitations")?, bold);
@@ -99,6 +101,20 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         }
     };
     Ok(if options.endpoint.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+}
+
+async fn continue_alone(endpoint: &NodeEndpoint) -> Result<(Body, String), Error> {
+    let body = endpoint.ask("POST", "/v1/continue-alone", None, &[]).await?;
+    let ContinuedAlone { left_behind, without_primary } = body.parse()?;
+    let nodes = left_behind.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ");
+    let mut text = format!("writes continue without {nodes}; a node that returns counts again once it has caught up\n");
+    if !without_primary.is_empty() {
+        text += &format!(
+            "these tables still have their primary there: {}; `lightcone home failover TABLE --to REGION` moves one\n",
+            without_primary.join(", ")
+        );
+    }
+    Ok((body, text))
 }
 
 /// The operator's next step: `stop`, unless the control plane still needs a removed node.
@@ -239,7 +255,7 @@ async fn advice(endpoint: &NodeEndpoint, invited: &str) -> String {
 
 /// Says that an invitation is for another node of a region that exists.
 fn beside(region: &Value) -> String {
-    let nodes = region["nodes"].as_array().into_iter().flatten().filter(|node| node["state"] == "active");
+    let nodes = region["nodes"].as_array().into_iter().flatten().filter(|node| node["state"] != "left");
     let node = |node: &Value| match node["zone"].as_str() {
         Some(zone) if !zone.starts_with("node ") => format!("node {} in zone {zone}", shown(&node["node_id"])),
         _ => format!("node {}", shown(&node["node_id"])),
@@ -284,7 +300,7 @@ fn list(regions: &[Value], bold: bool) -> String {
         for node in if nodes.is_empty() { &nobody } else { nodes } {
             let of_node = |name: &str| if node.is_null() { "-".to_owned() } else { shown(&node[name]) };
             let state = [&node["state"], &region["state"]].into_iter().find(|state| !state.is_null());
-            let waits = node["started"] == false && node["state"] == "active";
+            let waits = node["started"] == false && node["state"] != "left";
             table.row([
                 shown(&region["name"]),
                 of_node("node_id"),
@@ -397,7 +413,7 @@ const NEXT_STEPS: NextSteps<'static> = &[
     (
         "conflict",
         "`lightcone table list` shows which tables depend on the region. To leave a consensus table with two regions, \
-            first run `lightcone table alter TABLE --writers home --failover manual --ack majority`",
+            first run `lightcone table alter TABLE --writers home --failover manual --ack in-sync`",
     ),
 ];
 

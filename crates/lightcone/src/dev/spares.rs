@@ -51,7 +51,7 @@ pub(super) async fn ids_by_port(member: &Member) -> Option<BTreeMap<u16, u16>> {
     let answer = target.ask("GET", "/v1/regions", None, std::time::Duration::from_secs(2)).await.ok()?;
     let listed: serde_json::Value = serde_json::from_str(&answer.body).ok()?;
     let nodes = listed["regions"].as_array()?.iter().filter_map(|region| region["nodes"].as_array()).flatten();
-    let ids = nodes.filter(|node| node["state"] == "active").map(|node| {
+    let ids = nodes.filter(|node| node["state"] != "left").map(|node| {
         Some((node["address"].as_str()?.rsplit(':').next()?.parse().ok()?, node["node_id"].as_u64()? as u16))
     });
     ids.collect()

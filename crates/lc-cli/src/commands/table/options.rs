@@ -92,7 +92,7 @@ pub struct DialOptions {
     /// users:eu-west:42), hash to spread keys over all regions, or auto, which is short for --rehome auto.
     #[arg(long, value_name = "REGION")]
     pub home: Option<String>,
-    /// Where a write must be durable before it is acknowledged: local, zones(N), regions(N), majority, all or leases.
+    /// Where a write must be durable before it is acknowledged: local, zones(N), regions(N), majority, all, leases or in-sync.
     #[arg(long, value_name = "WHO")]
     pub ack: Option<String>,
     /// How concurrent writes are merged: typed, lww, siblings, max, min, union, or rules such as 'json(items: union by

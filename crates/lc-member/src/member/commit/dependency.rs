@@ -98,9 +98,17 @@ impl Commits {
 
     /// The part of a command's dependency that its reply waits for. This node's entries after `before` are the
     /// command's own: they wait for the `ack` of the request instead, unless holders of read leases must have them.
-    pub(crate) fn without_own_writes(&self, mut dependency: Dependency, before: Dot) -> Dependency {
+    /// A request that `asks_for_copies` also waits for every node that may take over a table with `ack=in-sync`.
+    pub(crate) fn without_own_writes(
+        &self,
+        mut dependency: Dependency,
+        before: Dot,
+        asks_for_copies: bool,
+    ) -> Dependency {
         let is_own = |dot: &Dot| dot.replica == before.replica && dot.seq > before.seq;
-        dependency.writes.retain(|(table, dot)| !is_own(dot) || self.has_leases(table));
+        dependency
+            .writes
+            .retain(|(table, dot)| !is_own(dot) || self.has_leases(table) || asks_for_copies && self.is_in_sync(table));
         dependency
     }
 }

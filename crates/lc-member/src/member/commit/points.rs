@@ -4,7 +4,7 @@
 //! origin may have excluded a peer in a catalogue that this node does not have yet, and a failover does not wait for an
 //! excluded peer. So a count of another node's entries is certain only in these cases:
 //!
-//! - The cluster is too small for exclusions.
+//! - The cluster is too small for exclusions, and every node counts as a copy.
 //! - Every node has the entry.
 //! - No failover can discard the entry any more: it is below a table's floor, or its origin has a new incarnation.
 
@@ -43,7 +43,8 @@ impl Settings {
     /// True if this node may rely on its own count of other nodes' entries. Below level 13 no node reports its commit
     /// points.
     pub(super) fn can_count_for_others(&self, tables: &Tables) -> bool {
-        self.peers.len() < PEERS_FOR_EXCLUSION || tables.level() < Level::CONSENSUS
+        self.peers.len() < PEERS_FOR_EXCLUSION && tables.homes().uncounted.is_empty()
+            || tables.level() < Level::CONSENSUS
     }
 }
 
@@ -93,9 +94,14 @@ impl Member {
             _ => holder.have.get(replica),
         };
         let holders = || holders.iter().filter(|holder| is_among(&rule.among, holder.region));
-        let counting = || holders().filter(|holder| is_final || !homes.excludes(origin, holder.node));
+        let counts = |node: NodeId| is_final || !homes.excludes(origin, node) && !homes.is_joining(node);
+        let counting = || holders().filter(|holder| counts(holder.node));
+        let is_awaited =
+            |node: NodeId| homes.awaits(node, rule.is_in_sync) || rule.is_in_sync && node == self.settings.node;
+        let at_awaited = holders().filter(|holder| is_awaited(holder.node)).map(last_at).min().unwrap_or(u64::MAX);
         let in_regions = |count| reached_in(count, counting().map(|holder| (holder.region, last_at(holder))));
         let (as_required, counted) = match rule.copies {
+            _ if rule.is_in_sync => (u64::MAX, u64::MAX),
             Copies::Regions(count) => (in_regions(count), in_regions(count)),
             Copies::Zones(count) => {
                 let at_home = counting().filter(|holder| holder.region == home);
@@ -104,6 +110,7 @@ impl Member {
                 (in_zones, in_zones.max(in_regions(2)))
             }
         };
+        let (as_required, counted) = (as_required.min(at_awaited), counted.min(at_awaited));
         let everywhere = holders().map(last_at).min().unwrap_or(0).min(counted);
         let certain = match (is_own, rule.has_leases) {
             (true, true) => as_required.min(self.commits.reached_by_lease_holders(&self.settings, rule)),

@@ -135,7 +135,8 @@ impl Member {
         (dependency, before): (Dependency, Dot),
         ack_requirement: Option<AckRequirement>,
     ) -> Option<Ticket> {
-        let (dot, dependency) = (self.last_dot(), self.commits.without_own_writes(dependency, before));
+        let (dot, dependency) =
+            (self.last_dot(), self.commits.without_own_writes(dependency, before, ack_requirement.is_some()));
         match ack_requirement {
             Some(ack_requirement) => Some(self.hold_then(now, (dot, ack_requirement), dependency)),
             None if dot == before => self.wait_for_commit(now, dependency),

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_core::{Level, NodeId};
-use lc_policy::{Cause, Handover, Move, PrimaryStep, Table, Tables, TemporaryPrimary};
+use lc_policy::{Ack, Cause, Handover, Move, PrimaryStep, Table, Tables, TemporaryPrimary};
 use lc_repl::{PeerView, Replicator, Time};
 
 use super::promotion::FailoverState;
@@ -44,7 +44,7 @@ impl Handovers {
 
 impl FailoverState {
     /// The healthy peers that may become a table's primary. A table with manual failover moves only in an orderly
-    /// stop, within its region, or in a drain.
+    /// stop or in a drain. In a stop it stays within its region, unless it has `ack=in-sync`.
     fn successors<'a>(
         &'a self,
         settings: &'a Settings,
@@ -53,7 +53,8 @@ impl FailoverState {
         table: &'a Table,
         cause: Cause,
     ) -> impl Iterator<Item = &'a Peer> {
-        let is_auto = table.policy.failover.is_auto() || self.health.is_draining();
+        let follows_stop = table.policy.ack == Ack::InSync && cause == Cause::Stop;
+        let is_auto = table.policy.failover.is_auto() || self.health.is_draining() || follows_stop;
         settings.peers.iter().filter(move |peer| {
             let is_allowed = match peer.region == settings.region {
                 // A neighbour is drained too, even if it has not announced that yet.
@@ -65,7 +66,9 @@ impl FailoverState {
                         && homes.may_become_primary(&table.name, &table.policy, &peer.region, peer.node)
                 }
             };
-            is_allowed && self.leases.lock().ready_for(now, peer.node).is_some()
+            is_allowed
+                && tables.homes().counts(peer.node, table.policy.ack)
+                && self.leases.lock().ready_for(now, peer.node).is_some()
         })
     }
 }
@@ -86,7 +89,8 @@ impl Member {
             Some(handover) => self.continue_handover(now, handover),
             None => self.begin_handover(now),
         };
-        self.release_steps().chain(handover).chain(self.report(now).map(PrimaryStep::Report)).collect()
+        let counting = self.count_steps(now).into_iter().map(PrimaryStep::Count);
+        self.release_steps().chain(handover).chain(counting).chain(self.report(now).map(PrimaryStep::Report)).collect()
     }
 
     /// True while a node that is stopping should wait: a handover is in progress, or a peer could take one of its tables.
@@ -225,6 +229,7 @@ impl Member {
         let is_planned = self.tables.preparing().is_some_and(|preparing| preparing.table.name == table.name);
         let is_due = is_stable
             && !is_planned
+            && homes.counts(to, table.policy.ack)
             && !self.failover.is_fenced(&self.tables, to)
             && self.has_caught_up(&view_of(&self.replicator, to)?, table);
         is_due.then(|| Move { table: table.name.clone(), to: to.0, cause: Cause::Failback })
@@ -253,7 +258,7 @@ impl Member {
 /// A peer that lags by less than one to two times this has caught up.
 const CAUGHT_UP_WITHIN: Time = Time::from_secs(1);
 /// Peers that stop at the same moment announce it within a heartbeat interval and a one-way delay.
-const STOP_ANNOUNCED_WITHIN: Time = Time::from_millis(300);
+pub(super) const STOP_ANNOUNCED_WITHIN: Time = Time::from_millis(300);
 /// A compaction can take the disk's free space for a moment.
 const FAULT_LASTS: Time = Time::from_secs(2);
 /// Writes wait during a handover, by default for 2 s in tables with manual failover.

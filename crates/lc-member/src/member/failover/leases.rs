@@ -66,6 +66,8 @@ pub(crate) struct Leases {
 struct Peer {
     /// True if this node does not count the peer's grants.
     is_excluded: bool,
+    /// True if this node has no lease without the peer's grant.
+    is_required: bool,
     heard: Option<Time>,
     /// The last heartbeat accepted from the peer: its `sent`, and when it arrived.
     taken: Option<((u64, u64), Time)>,
@@ -103,6 +105,11 @@ impl Leases {
         self.peers.iter_mut().for_each(|(node, peer)| peer.is_excluded = is_excluded(*node));
     }
 
+    /// Sets the peers without whose grants this node has no lease.
+    pub(crate) fn require(&mut self, is_required: impl Fn(NodeId) -> bool) {
+        self.peers.iter_mut().for_each(|(node, peer)| peer.is_required = is_required(*node));
+    }
+
     /// Sets the state that the next heartbeats announce. A node that resigns requests no lease, so the promises to it expire.
     pub(crate) fn announce(&mut self, readiness: Readiness, resigns: bool) {
         (self.readiness, self.resigns) = (readiness, resigns);
@@ -110,7 +117,9 @@ impl Leases {
 
     fn is_lease_quorum(&self, counts: impl Fn(&Peer) -> bool) -> bool {
         let grants = |node: NodeId| self.peers.get(&node).is_some_and(|peer| !peer.is_excluded && counts(peer));
-        !self.resigns && self.votes.is_lease_quorum(NodeId(self.me), grants)
+        !self.resigns
+            && self.votes.is_lease_quorum(NodeId(self.me), grants)
+            && self.peers.values().all(|peer| !peer.is_required || counts(peer))
     }
 
     /// Whether this node holds its lease, so that no failover can have replaced it.
@@ -120,7 +129,24 @@ impl Leases {
 
     /// True if this node and the reachable peers that satisfy `counts` have a majority of the votes.
     pub(crate) fn hears_majority(&self, now: Time, counts: impl Fn(NodeId) -> bool) -> bool {
-        self.votes.is_majority(|node| node.0 == self.me || self.hears(now, node) && counts(node))
+        self.is_majority_with(|node| self.hears(now, node) && counts(node))
+    }
+
+    /// True if this node and the peers that satisfy `counts` have a majority of the votes.
+    pub(crate) fn is_majority_with(&self, counts: impl Fn(NodeId) -> bool) -> bool {
+        self.votes.is_majority(|node| node.0 == self.me || counts(node))
+    }
+
+    /// True if a heartbeat of a peer has arrived within `limit`, and did not report that its disk is down.
+    pub(crate) fn has_worked_within(&self, now: Time, node: NodeId, limit: Time) -> bool {
+        let peer = self.peers.get(&node).filter(|peer| !peer.readiness.is_disk_down());
+        peer.and_then(|peer| peer.heard).is_some_and(|at| now.saturating_sub(at) < limit)
+    }
+
+    /// True if this node has run without a pause for so long that the silence of a peer is not its own fault.
+    pub(crate) fn has_listened_for(&self, now: Time, time: Time) -> bool {
+        let is_running = self.last_sent.is_some_and(|last| now < last + OWN_PAUSE);
+        is_running && now >= self.began.max(self.resumed.unwrap_or_default()) + time
     }
 
     /// True if a majority has been silent for a while, and no node within reach grants `primary` its lease.

@@ -13,6 +13,7 @@ use lc_core::{Level, NodeId, ReplicaId};
 use lc_policy::{Round, Tables, Votes};
 use lc_repl::{Message, Replicator, Time};
 
+use super::counting::Counting;
 use super::fencing::Fences;
 use super::handovers::Handovers;
 use super::heartbeats::{Heartbeats, Progress, Terms};
@@ -30,6 +31,7 @@ pub(crate) struct FailoverState {
     pub(crate) health: WriteHealth,
     pub(crate) handovers: Handovers,
     pub(crate) moves: Moves,
+    pub(crate) counting: Counting,
     pub(crate) write_origins: WriteOrigins,
     fences: Fences,
     /// The latest time that was passed to the member.
@@ -94,6 +96,7 @@ impl FailoverState {
             enough_since,
             back_since,
             moves: Moves::default(),
+            counting: Counting::default(),
             write_origins: WriteOrigins::new(),
             vouched_since: BTreeMap::new(),
             is_alert: false,
@@ -188,6 +191,12 @@ impl FailoverState {
 }
 
 impl Settings {
+    /// The votes of this node and its peers.
+    pub(crate) fn votes(&self, tables: &Tables) -> Votes {
+        let nodes = self.peers.iter().map(|peer| (peer.node, peer.region.as_str()));
+        Votes::of(nodes.chain([(self.node, self.region.as_str())]).filter(|(node, _)| tables.homes().votes(*node)))
+    }
+
     fn uses_leases(&self, tables: &Tables) -> bool {
         let is_asked = tables.homes().rounds.values().any(|round| round.is_asked);
         (tables.needs_leases() || is_asked) && self.as_remote(tables).is_none()
@@ -210,10 +219,10 @@ impl Member {
     /// Updates the leases with the nodes of the cluster, and the peers that this node has excluded.
     pub(crate) fn update_lease_peers(&mut self) {
         let (me, peers) = (self.settings.node, &self.settings.peers);
-        let nodes = peers.iter().map(|peer| (peer.node, peer.region.as_str()));
-        let votes = Votes::of(nodes.chain([(me, self.settings.region.as_str())]));
+        let votes = self.settings.votes(&self.tables);
         self.failover.leases.lock().set_peers(me, peers.iter().map(|peer| peer.node), votes);
         self.failover.leases.lock().exclude(|peer| self.tables.homes().excludes(me, peer));
+        self.failover.leases.lock().require(|peer| self.tables.homes().is_about_to_vote(peer));
         self.publish_terms();
     }
 

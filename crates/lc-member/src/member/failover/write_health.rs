@@ -129,7 +129,8 @@ impl Member {
         let healthy: Vec<&crate::Peer> = self.settings.peers.iter().filter(is_healthy).collect();
         let mut tables =
             self.primary_tables().chain(self.released_tables()).filter(|table| table.policy.failover.is_auto());
-        tables.any(|table| healthy.iter().any(|peer| table.is_held_in(&peer.region)))
+        let counts = |peer: &crate::Peer, ack| self.tables.homes().counts(peer.node, ack);
+        tables.any(|table| healthy.iter().any(|peer| table.is_held_in(&peer.region) && counts(peer, table.policy.ack)))
     }
 }
 

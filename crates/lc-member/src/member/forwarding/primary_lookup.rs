@@ -50,9 +50,10 @@ impl Records {
 }
 
 impl FailoverState {
-    /// True if failover is manual or this node holds its lease.
-    fn may_execute(&self, tables: &Tables, key: &[u8]) -> bool {
-        !tables.of_key(key).policy.failover.is_auto() || self.holds_lease()
+    /// True if failover is manual or this node holds its lease, and no copy that every commit needs is missing.
+    fn may_execute(&self, settings: &Settings, tables: &Tables, key: &[u8]) -> bool {
+        let table = tables.of_key(key);
+        (!table.policy.failover.is_auto() || self.holds_lease()) && self.missing_copy(settings, tables, table).is_none()
     }
 }
 
@@ -109,7 +110,9 @@ impl Member {
             Primary::Anybody => Executor::Here,
             Primary::Node(node, region) if node != self.settings.node => Executor::There(node, region.to_owned()),
             Primary::Node(..)
-                if keys.iter().all(|key| self.is_ready(key) && self.failover.may_execute(&self.tables, key)) =>
+                if keys
+                    .iter()
+                    .all(|key| self.is_ready(key) && self.failover.may_execute(&self.settings, &self.tables, key)) =>
             {
                 Executor::Here
             }
@@ -164,6 +167,11 @@ impl Member {
         }
         if let Some(error) = lc_db::split_home(&self.tables, keys) {
             return error;
+        }
+        let why_no_copy =
+            |key: &&[u8]| self.failover.why_no_copy(&self.settings, &self.tables, self.tables.of_key(key));
+        if let Some(why) = keys.iter().find_map(why_no_copy) {
+            return lc_db::Error::NoHome(format!("the command was not executed: {why}"));
         }
         let is_primary =
             || matches!(primary_of(&self.tables, keys), Ok(Primary::Node(node, _)) if node == self.settings.node);

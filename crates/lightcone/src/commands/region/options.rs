@@ -83,6 +83,12 @@ pub enum RegionAction {
         #[arg(value_parser = clap::value_parser!(u32).range(0..=100))]
         weight: u32,
     },
+    /// Continue without the other of two nodes or regions, after it has crashed.
+    ///
+    /// The node at --at takes over the tables with ack=in-sync, and commits without the unreachable nodes. No acknowledged
+    /// write is lost. These nodes stay in the cluster, and count again once they have caught up. Never run this command on
+    /// both sides of a partition.
+    ContinueAlone,
     /// Remove a region and all its nodes from the cluster.
     Remove {
         /// The region.

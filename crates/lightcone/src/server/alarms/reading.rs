@@ -5,6 +5,7 @@ use lc_node::{Node, Status};
 use lc_route::RouteMap;
 use lc_watch::{
     BrokenDisk, Budget, Certificate, Peer, PoppedTwice, Reading, RoutingProblems, Shortfall, TemporaryPrimary,
+    UncountedNode,
 };
 
 use super::month::Month;
@@ -60,6 +61,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         refuses_writes: (!status.takes_writes).then(|| status.trouble.clone()),
         broken_disks: broken_disks(&status),
         temporary_primaries: temporary_primaries(&status, &routes),
+        uncounted_nodes: uncounted_nodes(node),
         routing: RoutingProblems {
             rollbacks: node.rollbacks(),
             failing_probes: failing_probes(&routes),
@@ -126,6 +128,11 @@ fn failing_probes(routes: &RouteMap) -> Vec<(String, Vec<String>)> {
 fn drained(status: &Status, routes: &RouteMap) -> Vec<String> {
     let is_upgraded = status.control_plane.level >= Level::LIFECYCLE.0;
     routes.regions.iter().filter(|(_, region)| is_upgraded && region.drained).map(|(name, _)| name.clone()).collect()
+}
+
+fn uncounted_nodes(node: &Node) -> Vec<UncountedNode> {
+    let all = node.uncounted_nodes().into_iter();
+    all.map(|it| UncountedNode { node: it.node, is_joining: it.is_joining, text: it.text }).collect()
 }
 
 /// The tables of a drained region are elsewhere on purpose.

@@ -115,7 +115,8 @@ fn with_asks_for_one_command_only() {
             copies: Copies::Regions(3),
             timeout_ms: 2000,
             among: None,
-            has_id: false
+            has_id: false,
+            has_home: false,
         })
     );
     assert!(paris.run("WITH READ bounded(500ms) GET a").starts_with("STALE nobody is known to be fresh within 500 ms"));

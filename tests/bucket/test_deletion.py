@@ -18,7 +18,7 @@ def delete(program: Path, config: Path, prefix: str, *options: str) -> subproces
 @pytest.fixture
 def cloned(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> tuple[Node, Node]:
     """A running node and its stopped clone."""
-    source = new_node()
+    source = new_node(keys="active-active")
     configure(source, bucket=s3.settings(f"{prefix}/source"))
     source.start()
     fill(source, 50)

@@ -57,7 +57,7 @@ def test_a_purge_survives_a_crash_and_leaves_no_trace(node: Node, s3: SeaweedFs,
 def test_both_halves_of_a_split_purge_their_shared_files(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str, erases_first: bool
 ) -> None:
-    source = new_node()
+    source = new_node(keys="active-active")
     configure(source, bucket=s3.settings(f"{prefix}/source"))
     source.start()
     source.redis().set("ann", "Dublin")

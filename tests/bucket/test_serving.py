@@ -105,7 +105,7 @@ def test_a_report_fetches_rows_without_the_lock_of_the_node(node: Node, s3: Seaw
 
 
 def test_uncached_documents_are_read_changed_and_merged(new_node: Callable[..., Node], s3: SeaweedFs, prefix: str) -> None:
-    local = new_node()
+    local = new_node(keys="active-active")
     local.start()
     remote = new_node("eu-west", local)
     configure(remote, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage=SMALL)
@@ -171,7 +171,7 @@ def test_an_idle_node_reports_an_outage_and_its_end(new_node: Callable[..., Node
 def test_during_an_outage_cached_keys_answer_and_leases_hold(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:
-    home = new_node()
+    home = new_node(keys="active-active")
     configure(home, bucket={**s3.settings(prefix), "disk_cache_bytes": 0}, storage={**SMALL, "cache_bytes": 64 * MIB})
     home.start()
     others = []
@@ -213,7 +213,7 @@ def test_during_an_outage_cached_keys_answer_and_leases_hold(
 def test_a_new_node_clones_its_neighbour_and_another_region_copies_from_it(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:
-    first = new_node()
+    first = new_node(keys="active-active")
     configure(first, bucket=s3.settings(f"{prefix}/first"), storage={**SMALL, "dirty_bytes_max": 64 * MIB})
     first.start()
     fill(first, 5000)
@@ -248,7 +248,7 @@ def test_a_new_node_clones_its_neighbour_and_another_region_copies_from_it(
 def test_a_clone_of_another_shard_is_stopped_before_it_harms_its_peers(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:
-    first = new_node()
+    first = new_node(keys="active-active")
     configure(first, bucket=s3.settings(f"{prefix}/first"))
     first.start()
     second = new_node("us-east", first)
@@ -276,7 +276,7 @@ def test_a_clone_of_another_shard_is_stopped_before_it_harms_its_peers(
 def test_a_replacement_clones_the_prefix_of_its_predecessor(
     new_node: Callable[..., Node], s3: SeaweedFs, prefix: str
 ) -> None:
-    first = new_node("eu-west")
+    first = new_node("eu-west", keys="active-active")
     first.start()
     third, lost = new_node("ap-northeast", first), new_node("us-east", first)
     configure(lost, bucket=s3.settings(f"{prefix}/old"), storage=SMALL)

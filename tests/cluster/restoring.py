@@ -15,6 +15,7 @@ from typing import Any
 
 import redis
 from harness import Cluster, wait_until
+from harness.node import choose_keys
 from harness.ports import port_block
 
 
@@ -135,9 +136,10 @@ class Nodes:
         self.directory, self.base_port = directory, base_port
         self.all: list[Node] = []
 
-    def init(self, region: str, *options: str) -> Node:
+    def init(self, region: str, *options: str, keys: str = "active-active") -> Node:
         node = self.new(region)
         must("cluster", "init", "--cluster", "shop", "--region", region, *node.options, *options)
+        choose_keys(node.config, keys)
         return node
 
     def join(self, signer: Node, region: str, *options: str) -> Node:

@@ -78,7 +78,7 @@ def test_packet_loss_and_a_dead_node_raise_alarms(start_cluster: Callable[..., C
 
 
 def test_different_settings_and_a_node_without_writes_raise_alarms_on_peers(new_node: Callable[..., Node]) -> None:
-    first = new_node()
+    first = new_node(keys="active-active")
     first.start()
     second = new_node("eu-west", first)
     second.configure("[limits]\nvalue_bytes_max = 4096")

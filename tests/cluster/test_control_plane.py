@@ -25,7 +25,7 @@ def start_voters(new_node: Callable[..., Node], *regions: str) -> list[Node]:
     """Starts a node in each of these regions, and waits until all of them vote. The first one leads."""
     nodes: list[Node] = []
     for region in regions:
-        nodes.append(new_node(region, nodes[0] if nodes else None))
+        nodes.append(new_node(region, nodes[0] if nodes else None, keys="active-active"))
         nodes[-1].start()
     ids = list(range(1, len(nodes) + 1))
     wait_until(lambda: all(control_plane(node)["voter_nodes"] == ids for node in nodes), "every node votes")

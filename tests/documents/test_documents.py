@@ -215,6 +215,15 @@ def test_a_server_refuses_a_table_that_cannot_hold_documents(cluster, options):
 
 
 @pytest.mark.parametrize("servers", ["restricted"], indirect=True)
+def test_a_server_names_the_active_active_table_that_it_needs(node):
+    node.start()
+    command = [node.program, "documents", "--table", "notes", "--no-tickets", "--of", f"redis://127.0.0.1:{node.port}"]
+    for action in ("create", "alter"):
+        done = subprocess.run([*command, "--listen", "127.0.0.1:0"], capture_output=True, text=True, timeout=60, check=False)
+        assert done.returncode == 1 and f"lightcone table {action} notes --writers any" in done.stderr, done.stderr
+        node.run("table", "create", "notes")
+
+
 def test_a_table_with_a_home_and_a_placement(cluster, servers, js):
     cluster.create_table("restricted", "--home", WEST, "--ack", "regions(2)", "--placement", f"{EAST},{WEST}")
     for region in REGIONS:

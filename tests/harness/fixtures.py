@@ -31,9 +31,9 @@ def new_node(tmp_path: Path) -> Iterator[Callable[..., Node]]:
     with port_block() as base_port, ExitStack() as stack:
         ports = iter(range(base_port, base_port + 300, 3))
 
-        def create(region: str = "us-east", inviter: Node | None = None) -> Node:
+        def create(region: str = "us-east", inviter: Node | None = None, keys: str = "consistent") -> Node:
             port = next(ports)
-            node = Node(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path / f"node-{port}", port, region, inviter)
+            node = Node(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path / f"node-{port}", port, region, inviter, keys=keys)
             stack.callback(node.stop)
             return node
 

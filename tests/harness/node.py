@@ -13,6 +13,12 @@ import redis
 from .waiting import wait_until
 
 
+def choose_keys(config: Path, keys: str) -> None:
+    """Sets the kind of key tables of the cluster that a node founds. Earlier releases do not know the setting."""
+    if keys != "consistent":
+        config.write_text(f'keys = "{keys}"\n{config.read_text()}')
+
+
 class Node:
     """Uses three ports from `port` on. The node is not started yet, so that a test can change its settings."""
 
@@ -26,6 +32,7 @@ class Node:
         options: Sequence[str] = (),
         invitation: Sequence[str] = (),
         cluster: str = "shop",
+        keys: str = "consistent",
     ) -> None:
         self.program, self.directory, self.port = program, directory, port
         self.config, self.log = directory / "node.toml", directory.with_suffix(".log")
@@ -41,6 +48,7 @@ class Node:
         command += ["--data", str(directory), "--link-address", f"127.0.0.1:{port + 2}"]
         command += ["--resp", f"127.0.0.1:{port}", "--http", f"127.0.0.1:{port + 1}"]
         self.create_files(*command, *options)
+        choose_keys(self.config, keys)
 
     @property
     def data(self) -> Path:

@@ -28,7 +28,7 @@ VOTERS = re.compile(r"^(\S+) .*the control plane's voters have changed.*\{([\d, 
 def servers(tmp_path: Path) -> Iterator[Servers]:
     """Three regions with one node each. After the test all nodes must have the same records."""
     with running_servers(tmp_path) as servers:
-        servers.create(REGIONS[0]).start()
+        servers.create(REGIONS[0], keys="active-active").start()
         for region in REGIONS[1:]:
             join(servers, region, "a").start()
         wait_for_voters(servers, {1, 2, 3})

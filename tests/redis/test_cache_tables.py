@@ -267,7 +267,7 @@ def test_a_fragment_is_hidden_although_the_deleting_node_keeps_nothing(cluster: 
 
 
 def test_a_nearly_full_disk_leaves_no_fragment(new_node: Callable[..., Node]):
-    first = new_node()
+    first = new_node(keys="active-active")
     first.configure(f"[storage]\ndisk_reserve_bytes = {shutil.disk_usage(first.directory).free * 2 // 3}")
     first.start()
     wait_until(lambda: first.run("table", "create", "pages", "--cache", "lru(200KB)").returncode == 0, "the table exists")
@@ -352,7 +352,7 @@ def test_a_state_transfer_after_an_eviction_leaves_no_fragment(new_node: Callabl
         wait_until(lambda: client.set("filler", "x" * 100_000) and client.info()["journal_bytes"] < 4 << 20, "the journal is cut")
 
     storage = "[storage]\njournal_segment_bytes = 1048576\njournal_retain_bytes = 2097152\ndirty_bytes_max = 1048576"
-    first = new_node()
+    first = new_node(keys="active-active")
     first.configure(storage)
     first.start()
     wait_until(lambda: first.run("table", "create", "pages", "--cache", "lru(200KB)").returncode == 0, "the table exists")

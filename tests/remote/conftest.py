@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
+from harness.fixtures import new_node  # noqa: F401
 from harness.ports import port_block
 from sites import Sites
 

@@ -22,7 +22,8 @@ class Sites:
         port = self.base_port + 3 * len(self.running)
         directory = self.directory / "cluster" / f"{region}-{len(self.running)}"
         directory.parent.mkdir(exist_ok=True)
-        node = Node(self.program, directory, port, region, inviter, invitation=["--remote"] if remote else [])
+        invitation = ["--remote"] if remote else []
+        node = Node(self.program, directory, port, region, inviter, invitation=invitation, keys="active-active")
         node.configure(settings)
         node.environment = self.environment if remote else None
         self.running.append(node)

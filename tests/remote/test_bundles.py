@@ -295,3 +295,11 @@ def test_the_audit_report_has_the_data_that_leaves_in_bundles(sites: Sites) -> N
     assert ("mars", "users", "global_fields") in {(it["to"], it["table"], it["reason"]) for it in report["flows"]}
     assert any(it["kind"] == "export" and file.name in it["detail"] for it in report["changes"])
     assert report["regions_omitted"] == ["mars"] and "Not included: the logs of mars" in earth.run("audit", "report").stdout
+
+
+def test_with_the_default_dials_an_invitation_names_or_creates_the_table_to_write(new_node) -> None:
+    earth = new_node("earth")
+    earth.start()
+    assert "table create TABLE --writers any" in earth.cli("region", "invite", "moon", "--remote")
+    assert "has a home" in earth.run("region", "invite", "mars", "--remote", "--table", "default").stderr
+    assert "locally: samples" in earth.cli("region", "invite", "mars", "--remote", "--table", "samples")

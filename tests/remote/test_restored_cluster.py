@@ -14,7 +14,7 @@ def test_the_writes_of_a_remote_region_are_not_taken_for_restored_ones(sites: Si
     must("backup", "--region", "earth", "--to", tmp_path / "backups", "--at", second.url)
     sites.stop()
 
-    earth = Node(sites.program, tmp_path / "restored", sites.base_port + 200, "earth")
+    earth = Node(sites.program, tmp_path / "restored", sites.base_port + 200, "earth", keys="active-active")
     must("restore", "--config", earth.config, "--from", tmp_path / "backups")
     sites.running.append(earth)
     earth.start()

@@ -173,7 +173,7 @@ def test_a_forwarded_write_invalidates_and_so_does_its_rollback(shared: Cluster)
 
 
 def test_a_state_transfer_invalidates(new_node: Callable[..., Node]) -> None:
-    first = new_node()
+    first = new_node(keys="active-active")
     first.configure(
         "[storage]\njournal_segment_bytes = 1048576\njournal_retain_bytes = 2097152\ndirty_bytes_max = 1048576"
     )

@@ -13,7 +13,7 @@ TAGS = ("{bar}", "{foo}")
 
 @pytest.fixture
 def first(new_node: Callable[..., Node]) -> Node:
-    node = new_node()
+    node = new_node(keys="active-active")
     node.start()
     return node
 

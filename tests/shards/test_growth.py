@@ -22,7 +22,7 @@ NewSpare = Callable[..., Spare]
 
 @pytest.fixture
 def first(new_node: Callable[..., Node]) -> Node:
-    return new_node()
+    return new_node(keys="active-active")
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ def test_a_cluster_outlives_its_first_63_node_ids(tmp_path: Path) -> None:
 
         def start(region: str, inviter: Node | None) -> Node:
             port = next(ports)
-            node = Node(program, tmp_path / f"node-{port}", port, region, inviter)
+            node = Node(program, tmp_path / f"node-{port}", port, region, inviter, keys="active-active")
             stack.callback(node.stop)
             node.start()
             wait_until(lambda: node.redis().incr("machines"), "the node accepts writes")

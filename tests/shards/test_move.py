@@ -90,7 +90,7 @@ def test_slots_return_to_the_half_that_a_split_took_them_from(new_node: Callable
 
         wait_until(attempt, " ".join(arguments))
 
-    first = new_node()
+    first = new_node(keys="active-active")
     first.start()
     keys, second = fill(first.redis(), 2000), new_node("us-east", first)
     second.start()

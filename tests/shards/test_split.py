@@ -43,7 +43,8 @@ def join(tmp_path: Path) -> Iterator[Callable[..., Node]]:
 
         def start(region: str, inviter: Node | None = None) -> Node:
             port = next(ports)
-            node = Node(Path(os.environ["LIGHTCONE"]).resolve(), tmp_path / f"node-{port}", port, region, inviter)
+            program = Path(os.environ["LIGHTCONE"]).resolve()
+            node = Node(program, tmp_path / f"node-{port}", port, region, inviter, keys="active-active")
             listener = f'[resp]\ncluster_listen = "127.0.0.1:{port + 3}"\n'
             node.config.write_text(node.config.read_text().replace("[resp]\n", listener))
             stack.callback(node.stop)

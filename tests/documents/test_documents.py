@@ -214,7 +214,6 @@ def test_a_server_refuses_a_table_that_cannot_hold_documents(cluster, options):
     assert done.returncode == 1 and "cannot hold documents" in done.stderr, done
 
 
-@pytest.mark.parametrize("servers", ["restricted"], indirect=True)
 def test_a_server_names_the_active_active_table_that_it_needs(node):
     node.start()
     command = [node.program, "documents", "--table", "notes", "--no-tickets", "--of", f"redis://127.0.0.1:{node.port}"]
@@ -224,6 +223,7 @@ def test_a_server_names_the_active_active_table_that_it_needs(node):
         node.run("table", "create", "notes")
 
 
+@pytest.mark.parametrize("servers", ["restricted"], indirect=True)
 def test_a_table_with_a_home_and_a_placement(cluster, servers, js):
     cluster.create_table("restricted", "--home", WEST, "--ack", "regions(2)", "--placement", f"{EAST},{WEST}")
     for region in REGIONS:

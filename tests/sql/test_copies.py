@@ -188,7 +188,7 @@ def test_the_only_node_with_the_data_cannot_be_removed(nodes):
 
 @pytest.mark.parametrize("fails", [US, EU])
 def test_with_a_third_voter_the_other_copy_continues_by_itself(start_cluster, fails):
-    cluster, survivor = start_cluster(options=NEARBY), EU if fails == US else US
+    cluster, survivor = start_cluster(options=NEARBY, keys="consistent"), EU if fails == US else US
     cluster.create_table("pair", "--home", US, "--placement", f"{US},{EU}")
     assert cluster.json("table", "show", "pair")["policy"]["ack"] == "in-sync"
     assert cluster.redis(fails).incr("pair:n") == 1
@@ -202,7 +202,7 @@ def test_with_a_third_voter_the_other_copy_continues_by_itself(start_cluster, fa
 
 @pytest.mark.parametrize("command", ["continue-alone", "remove"])
 def test_a_primary_that_is_cut_off_and_then_replaced_commits_nothing(start_cluster, command):
-    cluster = start_cluster(regions=[US, EU], options=NEARBY)
+    cluster = start_cluster(regions=[US, EU], options=NEARBY, keys="consistent")
     create_shop(at(cluster, US, "postgres")).close()
     cluster.fault("cut", US, EU)
     wait_until(lambda: not any(peer["up"] for peer in cluster.status(EU)["peers"]), "the link is down")
@@ -222,7 +222,7 @@ def test_a_primary_that_is_cut_off_and_then_replaced_commits_nothing(start_clust
 
 
 def test_one_of_two_regions_of_two_nodes_continues_alone(start_cluster):
-    cluster = start_cluster(regions=[US, EU], nodes_per_region=2, options=NEARBY)
+    cluster = start_cluster(regions=[US, EU], nodes_per_region=2, options=NEARBY, keys="consistent")
     create_shop(at(cluster, US, "postgres")).close()
     cluster.fault("kill", US)
     wait_until(lambda: "continue-alone" in cluster.run("alarms", node=EU).stdout, "the region misses the other one")

@@ -179,9 +179,10 @@ def test_a_drain_moves_the_primary_and_closes_idle_connections(shop):
     assert refusal(at(shop, US)) == ""
 
 
-def test_the_primary_of_two_regions_keeps_serving_without_the_other(start_cluster):
+def test_with_local_acks_the_primary_of_two_regions_keeps_serving_without_the_other(start_cluster):
     cluster = start_cluster(regions=[US, EU])
     connection = create_shop(at(cluster, US, "postgres"))
+    cluster.cli("table", "alter", "sql@shop", "--ack", "local")
     before = value(connection, INCREMENT)
     cluster.fault("kill", EU)
 

@@ -44,6 +44,7 @@ export const DIALS: Dial[] = [
       "majority",
       "all",
       "leases",
+      "in-sync",
     ],
     words: (setting) => {
       const [regions, zones] = [argument(setting, "regions"), argument(setting, "zones")];

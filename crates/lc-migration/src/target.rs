@@ -111,7 +111,7 @@ impl Lightcone {
     pub(super) async fn may_discard_writes(&mut self) -> io::Result<bool> {
         let may_discard = |table: &str| {
             let has = |wanted: &str| table.split(',').any(|field| field == wanted);
-            has("primary=1") && !["ack=majority", "ack=all", "ack=leases"].into_iter().any(has)
+            has("primary=1") && !["ack=majority", "ack=all", "ack=leases", "ack=in-sync"].into_iter().any(has)
         };
         Ok(self.connection.info("tables").await?.iter().any(|(_, table)| may_discard(table)))
     }

@@ -34,6 +34,7 @@ fn write(told: &Value, dials: &Value) -> Option<String> {
         0 | 1 if zones.is_some_and(|zones| zones != "1") => {
             format!("is on disk in {} zones of the {who} before OK, and waits for no other region", printable(zones?))
         }
+        0 | 1 if dials["ack"] == "in-sync" => format!("is on disk on every active node of the {who} before OK"),
         0 | 1 => format!("is on disk in the {who} before OK, and waits for no other region"),
         acks if dials["ack"] == "leases" => {
             let took = took(told, "write_measured_ms");

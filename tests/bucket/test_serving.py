@@ -97,7 +97,7 @@ def test_a_report_fetches_rows_without_the_lock_of_the_node(node: Node, s3: Seaw
     assert node.run("table", "create", "users").returncode == 0
     run_batch(node, [("HSET", f"users:{n}", "plan", f"plan{n % 2}", "photo", value(n, 4000)) for n in range(3000)])
     restart(node)
-    created = node.run("report", "create", "plans", "--table", "users", "--group-by", "plan")
+    created = node.run("report", "create", "plans", "--table", "users", "--group-by", "plan", "--one-record-per-person")
     assert created.returncode == 0, created.stderr
     groups = json.loads(node.run("report", "show", "plans", "--json").stdout)["groups"]
     assert {(it["value"], it["count"]) for it in groups} == {("plan0", 1500), ("plan1", 1500)}

@@ -87,7 +87,7 @@ def test_a_restore_brings_back_services_records_and_reports(nodes: Nodes, archiv
 
     node = archiving(nodes, archive)
     node.cli("table", "create", "users")
-    node.cli("report", "create", "plans", "--table", "users", "--group-by", "plan")
+    node.cli("report", "create", "plans", "--table", "users", "--group-by", "plan", "--one-record-per-person")
     node.cli("route", "create", "shop", "--name", "shop.test", "--endpoint", "us-east=127.0.2.1:443")
     node.cli("route", "record", "add", "shop.test", "TXT", "kept")
     node.redis.set("key", 1)

@@ -38,7 +38,7 @@ export async function pendingWorkIsNamed(page, world) {
   await world.ask("us-east", "POST", "/v1/tables", { name: "visitors", placement: ["ap-northeast"] });
   for (let guest = 0; guest < 21; guest += 1) await world.write("us-east", "guests", `${guest}`, '{"plan":"pro"}');
   await world.fault("cut", "ap-northeast");
-  const report = { tables: ["guests", "visitors"], group_by: "plan" };
+  const report = { tables: ["guests", "visitors"], group_by: "plan", one_record_per_person: true };
   await comes(() => world.ask("us-east", "PUT", "/v1/reports/plans", report).then(Boolean, () => false));
   await page.goto(`${world.endpoint("us-east")}/#/reports`);
   const group = await page.getByRole("row").filter({ hasText: "pro" }).innerText();

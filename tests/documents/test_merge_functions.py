@@ -141,7 +141,7 @@ def records_of(cluster, table: str) -> dict[str, str]:
 
 
 def groups_of(cluster, table: str) -> dict[str, int]:
-    cluster.run("report", "create", table, "--table", table, "--group-by", "plan")
+    cluster.run("report", "create", table, "--table", table, "--group-by", "plan", "--one-record-per-person")
     wait_until(lambda: cluster.run("report", "show", table).returncode == 0, "the report is complete", 120)
     return {group["value"]: group["count"] for group in cluster.json("report", "show", table)["groups"]}
 

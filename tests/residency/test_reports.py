@@ -57,7 +57,7 @@ def test_the_figures_equal_those_of_sqlite_and_nothing_else_leaves(start_cluster
     wait_until(lambda: cluster.redis("us-east").dbsize() == 3044, "us-east has its table")
 
     options = ("--table", "eu", "--table", "all", "--group-by", "plan", "--sum", "visits", "--clamp", "100")
-    cluster.cli("report", "create", "plans", *options)
+    cluster.cli("report", "create", "plans", *options, "--one-record-per-person")
     for node in cluster.nodes:
         wait_until(lambda node=node: report(cluster, "plans", node).get("complete"), f"{node} has the results")
         groups = {(it["value"], it["count"], it["sum"]) for it in report(cluster, "plans", node)["groups"]}
@@ -75,7 +75,7 @@ def test_a_missing_region_is_named_and_another_holder_steps_in(start_cluster: Ca
     fill(cluster, "us-east", "us", ["pro"] * 30)
     fill(cluster, "eu-west", "all", ["pro"] * 20)
     cluster.fault("cut", "us-east")
-    create = ("report", "create", "plans", "--table", "us", "--table", "all", "--group-by", "plan")
+    create = ("report", "create", "plans", "--table", "us", "--table", "all", "--group-by", "plan", "--one-record-per-person")
     wait_until(lambda: cluster.run(*create, node="eu-west").returncode == 0, "the report is declared")
     wait_until(lambda: states(report(cluster, "plans", "eu-west")) == {"all": "current", "us": "missing"}, "eu-west steps in")
     shown = cluster.run("report", "show", "plans", node="eu-west")
@@ -94,6 +94,9 @@ def test_a_missing_region_is_named_and_another_holder_steps_in(start_cluster: Ca
 def test_a_report_that_could_identify_people_is_refused(start_cluster: Callable[..., Cluster]) -> None:
     cluster = start_cluster(regions=["us-east"])
     create = ("report", "create", "plans", "--table", "default")
+    for options in ((), ("--group-by", "customer", "--sum", "total")):
+        assert "could be one person" in cluster.run(*create, *options).stderr
+    create += ("--one-record-per-person",)
     for options, problem in (
         (("--min-group", "4"), "fewer than 5 are always withheld"),
         (("--round-to", "100"), "no count is rounded to 0"),
@@ -115,6 +118,6 @@ def test_a_report_includes_the_partitions_of_its_table(start_cluster: Callable[.
     for partition, region in (("eu", "eu-west"), ("us", "us-east")):
         cluster.create_table(f"users:{partition}", "--placement", region)
         fill(cluster, region, f"users:{partition}", ["pro"] * 20)
-    cluster.cli("report", "create", "plans", "--table", "users", "--group-by", "plan")
+    cluster.cli("report", "create", "plans", "--table", "users", "--group-by", "plan", "--one-record-per-person")
     wait_until(lambda: states(report(cluster, "plans")) == {"users:eu": "current", "users:us": "current"}, "both have counted")
     assert report(cluster, "plans")["groups"][0]["counts"] == {"users:eu": 20, "users:us": 20}

@@ -17,9 +17,12 @@ pub struct NewReport {
     pub sum: Option<String>,
     /// The most that one record adds to a sum, or subtracts from it.
     pub clamp: Option<u64>,
-    /// The field that identifies a record's person. Default: each record is another person.
+    /// The field that identifies a record's person. Required, unless `one_record_per_person` is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub person: Option<String>,
+    /// States that no person has several records in a table, so that each record counts as another person.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub one_record_per_person: bool,
     /// Groups with fewer people in a table are withheld. Default: 20.
     pub min_group: Option<u32>,
     /// Counts are rounded to a multiple of this. Default: 10, or `min_group` if that is less.

@@ -23,8 +23,29 @@ pub async fn run(options: ReportOptions) -> Result<(), Error> {
         false => terminal::print(&text),
     };
     let body = match options.action {
-        ReportAction::Create { name, table, group_by, sum, clamp, person, min_group, round_to, every } => {
-            let new = NewReport { tables: table, group_by, sum, clamp, person, min_group, round_to, every_ms: every };
+        ReportAction::Create {
+            name,
+            table,
+            group_by,
+            sum,
+            clamp,
+            person,
+            one_record_per_person,
+            min_group,
+            round_to,
+            every,
+        } => {
+            let new = NewReport {
+                tables: table,
+                group_by,
+                sum,
+                clamp,
+                person,
+                one_record_per_person,
+                min_group,
+                round_to,
+                every_ms: every,
+            };
             node.ask("PUT", &path(&name), Some(&lc_api::to_json(&new)), &[]).await?;
             wait_for_results(&node, &name).await?
         }

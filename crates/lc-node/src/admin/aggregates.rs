@@ -19,9 +19,13 @@ impl Node {
                 "reports can be created once every node runs a release that supports them",
             ));
         }
-        let NewReport { tables, group_by, sum, clamp, person, min_group, round_to, every_ms } = new;
+        let NewReport { tables, group_by, sum, clamp, person, one_record_per_person, min_group, round_to, every_ms } =
+            new;
         if let Some(unknown) = tables.iter().find(|table| !self.has_table(table)) {
             return Err(Refusal::new(RefusalKind::NoSuchTable, format!("there is no table {unknown:?}")));
+        }
+        if person.is_some() == one_record_per_person {
+            return Err(Refusal::invalid(NEEDS_PERSON));
         }
         let min_group = min_group.unwrap_or(MIN_GROUP);
         let (round_to, every_ms) = (round_to.unwrap_or(ROUND_TO.min(min_group)), every_ms.unwrap_or(EVERY_MS));
@@ -61,6 +65,11 @@ impl Node {
         Ok(shown(&catalogue, name, catalogue.reports().get(name).ok_or_else(unknown)?, self.right_ms()))
     }
 }
+
+/// Nothing in the records tells whether a group's records all belong to one person.
+const NEEDS_PERSON: &str = "a report must know whose records it counts, or else a group could be one person: give either \
+    the field that identifies a record's person (--person), or state that nobody has several records \
+    (--one-record-per-person)";
 
 fn shown(catalogue: &Catalogue, name: &str, report: &Report, now_ms: u64) -> api::Report {
     let (definition, tables) = (report.definition.clone(), catalogue.tables());

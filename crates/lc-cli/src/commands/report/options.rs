@@ -35,10 +35,13 @@ pub enum ReportAction {
         /// The most that one record adds to a sum, so that no outlier stands out. Default: unlimited.
         #[arg(long, value_name = "N", requires = "sum")]
         clamp: Option<u64>,
-        /// The field that identifies a record's person, such as the customer of an order. Default: each record is
-        /// another person.
+        /// The field that identifies a record's person, such as the customer of an order. Required, unless you pass
+        /// --one-record-per-person.
         #[arg(long, value_name = "FIELD")]
         person: Option<String>,
+        /// Count each record as another person. Pass this only if nobody has several records in a table.
+        #[arg(long, conflicts_with = "person")]
+        one_record_per_person: bool,
         /// Withhold groups that have fewer people in a table or partition. At least 5. Default: 20.
         #[arg(long, value_name = "N")]
         min_group: Option<u32>,

@@ -19,7 +19,8 @@ from sharded import Sharded, sharded
 REGIONS = ("us-east", "eu-west", "us-west")
 HERE, AWAY = "us-east/s0", "eu-west/s0"
 COORDINATED = "lightcone_transactions_coordinated_total"
-TRANSFER = "redis.call('set', KEYS[1], redis.call('get', KEYS[1]) - 1) return redis.call('incr', KEYS[2])"
+# One test moves money out of a restricted table.
+TRANSFER = "#!lua flags=copy-restricted\nredis.call('set', KEYS[1], redis.call('get', KEYS[1]) - 1) return redis.call('incr', KEYS[2])"
 
 
 @pytest.fixture(scope="module")

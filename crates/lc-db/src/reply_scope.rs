@@ -57,7 +57,7 @@ pub(crate) fn unlisted(tables: &Tables, keys: &[&[u8]]) -> Vec<String> {
 }
 
 /// True if every region that receives `inner` also receives `outer`.
-fn is_within(inner: &Table, outer: &Table) -> bool {
+pub(crate) fn is_within(inner: &Table, outer: &Table) -> bool {
     let is_everywhere = placements(outer).any(|placement| *placement == Placement::Everywhere);
     is_everywhere
         || placements(inner).all(|placement| match placement {

@@ -23,6 +23,7 @@ use crate::{AttemptId, Bounds, Capacity, Error, Lookups, Message, Reply, View};
 
 mod across;
 mod carried_expiry;
+mod copies;
 mod dry_run;
 mod events;
 mod eviction;
@@ -83,6 +84,7 @@ pub struct Txn<'a> {
     /// Set while keyspace notifications are enabled.
     events: Option<Box<events::Events>>,
     quotas: Option<&'a QuotaContext>,
+    sources: copies::Sources<'a>,
 }
 
 /// The effect of a new string value on the key's expiry.
@@ -131,6 +133,7 @@ impl<'a> Txn<'a> {
             expiring_key: None,
             events: None,
             quotas: None,
+            sources: copies::Sources::default(),
         }
     }
 

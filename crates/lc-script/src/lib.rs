@@ -24,5 +24,5 @@ mod value;
 pub use budget::{Limits, set_time_limit, take_progress, use_clock};
 pub use engine::{Failure, Script, check, run};
 pub use kill::{Killable, kill_all, observe_kills};
-pub use shebang::{FLAGS, only_reads};
+pub use shebang::{FLAGS, copies_restricted, only_reads};
 pub use value::{DEPTH_MAX, Value, is_resp3};

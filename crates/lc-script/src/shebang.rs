@@ -7,6 +7,11 @@ pub fn only_reads(text: &[u8]) -> bool {
     flags(text).is_ok_and(|flags| flags.contains(&"no-writes"))
 }
 
+/// Whether a script declares that it may copy restricted data into a table with a wider placement.
+pub fn copies_restricted(text: &[u8]) -> bool {
+    flags(text).is_ok_and(|flags| flags.contains(&"copy-restricted"))
+}
+
 /// The Lua of a script. The line break stays, so that errors name the right lines.
 pub(crate) fn body(text: &[u8]) -> Result<&[u8], Failure> {
     flags(text).map_err(|why| Failure::Compile(why.to_owned()))?;
@@ -31,10 +36,11 @@ fn flags(text: &[u8]) -> Result<Vec<&str>, &'static str> {
     match flags.iter().all(|flag| FLAGS.contains(flag)) {
         true => Ok(flags),
         false => Err(
-            "Unexpected flag in script shebang: there are no-writes, allow-oom, allow-stale, no-cluster and allow-cross-slot-keys",
+            "Unexpected flag in script shebang: there are no-writes, copy-restricted, allow-oom, allow-stale, no-cluster and allow-cross-slot-keys",
         ),
     }
 }
 
-/// The flags of scripts and functions. All but the first one are about states that a node does not have, and make no difference.
-pub const FLAGS: [&str; 5] = ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+/// The flags of scripts and functions. All but the first two are about states that a node does not have, and make no difference.
+pub const FLAGS: [&str; 6] =
+    ["no-writes", "copy-restricted", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];

@@ -85,7 +85,7 @@ pub(crate) fn needed(command: &Command, args: Args<'_>, at: usize) -> Need {
         "sdiffstore" | "sinterstore" | "sunionstore" | "zdiffstore" | "zinterstore" | "zunionstore" | "zrangestore" => {
             by_position(Need::Write, Need::Read)
         }
-        "rename" | "renamenx" | "move" | "smove" | "lmove" | "rpoplpush" | "blmove" | "brpoplpush" => {
+        "rename" | "renamenx" | "move" | "db:move" | "smove" | "lmove" | "rpoplpush" | "blmove" | "brpoplpush" => {
             by_position(Need::Both, Need::Write)
         }
         "set" | "setex" | "psetex" | "setnx" | "mset" | "msetnx" | "msetex" | "append" | "setrange" => Need::Write,

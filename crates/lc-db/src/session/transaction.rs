@@ -67,6 +67,7 @@ pub(crate) fn run_one(
         Run::Read(run) => {
             txn.reply_scope.has_undeclared_keys |= command.group == crate::Group::Scripts;
             txn.note_key_uses(command, args, false);
+            txn.check_copies(command, args)?;
             let (bounds, view) = (*txn.bounds(), txn.view());
             let run = &mut |view: &View<'_>| bounded(view, bounds, |view| run(view, args));
             reply_of(counted(lookups, run)(&view))

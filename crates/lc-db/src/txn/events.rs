@@ -31,6 +31,7 @@ impl Txn<'_> {
     /// Runs the function of a command that writes.
     #[inline]
     pub(crate) fn execute(&mut self, command: &Command, args: Args<'_>, run: Write) -> Result<Reply, Error> {
+        self.check_copies(command, args)?;
         let before = self.ops.len();
         let outcome = run(self, args);
         self.note_key_uses(command, args, self.ops.len() > before);

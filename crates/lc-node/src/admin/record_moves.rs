@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_api::residency::{NewRecordMove, RecordMove};
+use lc_core::Level;
 use lc_db::{ConsistencyOverride, Error, RemoteFetch, Reply};
 use lc_policy::{Ack, Table, key_in_partition, parent_of};
 
@@ -45,7 +46,11 @@ impl Node {
     /// of an interrupted move.
     async fn rename_record(self: &Arc<Node>, [from, to]: [&Bytes; 2], replace: bool) -> Result<bool, Refusal> {
         let name = if replace { "RENAME" } else { "RENAMENX" };
-        match self.execute_fetch(&request(vec![name.into(), from.clone(), to.clone()])).await.0 {
+        let words = match self.tables().level() >= Level::SAFE_DEFAULTS {
+            true => vec!["EVAL".into(), RENAME.into(), "2".into(), from.clone(), to.clone(), name.into()],
+            false => vec![name.into(), from.clone(), to.clone()],
+        };
+        match self.execute_fetch(&request(words)).await.0 {
             Reply::Int(0) | Reply::Error(Error::CrossHome(_) | Error::Caller(_)) => Ok(false),
             Reply::Error(error) => Err(refusal(error)),
             _ => Ok(true),
@@ -127,6 +132,12 @@ fn refusal(error: Error) -> Refusal {
         _ => Refusal::unavailable(format!("{error}; repeat the move to complete it")),
     }
 }
+
+/// Only a script can rename a key out of its placement. It returns 0 instead of the command's error.
+const RENAME: &str = "#!lua flags=copy-restricted
+local reply = redis.pcall(ARGV[1], KEYS[1], KEYS[2])
+if type(reply) == 'table' and reply.err then return 0 end
+return reply";
 
 const FUNCTIONS: &str = "
 local key = KEYS[1]

@@ -120,7 +120,13 @@ fn write(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>) -> Result<Reply, Er
     write_in(txn, args, text, &ScriptScope::default())
 }
 
-pub(crate) fn write_in(
+fn write_in(txn: &mut Txn<'_>, args: Args<'_>, text: &Text<'_>, scope: &ScriptScope) -> Result<Reply, Error> {
+    let text = split(args).and_then(|_| text())?;
+    txn.in_script(lc_script::copies_restricted(&text), |txn| run_writing(txn, args, &|| Ok(text.clone()), scope))
+}
+
+/// Runs a script or a function that may write. Call it within [`Txn::in_script`].
+pub(crate) fn run_writing(
     txn: &mut Txn<'_>,
     args: Args<'_>,
     text: &Text<'_>,
@@ -165,6 +171,7 @@ pub(crate) fn write_in(
                 Run::Session(_) if command.name == "time" => Ok(time::reply(txn.now_ms())),
                 // It is published once the script's writes are kept, so nobody can be counted yet.
                 Run::Session(_) if command.name == "publish" || command.name == "spublish" => {
+                    txn.check_channel(if published_in == 0 { args[0] } else { databases::prefix(published_in) })?;
                     txn.publish(publish::message(command.name == "spublish", args, published_in));
                     Ok(Reply::Int(0))
                 }

@@ -1,6 +1,6 @@
 //! `FCALL` and `FCALL_RO`: calls a function of a library that `FUNCTION LOAD` has kept.
 
-use super::eval::{read_in, write_in};
+use super::eval::{read_in, run_writing};
 use super::function::{Found, find};
 use crate::arguments::Args;
 use crate::permissions::ScriptScope;
@@ -41,15 +41,15 @@ pub(crate) static FCALL_RO_IN: Command = Command {
 };
 
 fn write(txn: &mut Txn<'_>, args: Args<'_>, scope: &ScriptScope) -> Result<Reply, Error> {
-    let Found { script, only_reads } = find(&txn.view(), args[0])?;
+    let Found { script, only_reads, copies_restricted } = find(&txn.view(), args[0])?;
     match only_reads {
         true => read_in(&txn.view(), args, &|| Ok(script.clone()), scope),
-        false => write_in(txn, args, &|| Ok(script.clone()), scope),
+        false => txn.in_script(copies_restricted, |txn| run_writing(txn, args, &|| Ok(script.clone()), scope)),
     }
 }
 
 fn read(view: &View<'_>, args: Args<'_>, scope: &ScriptScope) -> Result<Reply, Error> {
-    let Found { script, only_reads } = find(view, args[0])?;
+    let Found { script, only_reads, .. } = find(view, args[0])?;
     if !only_reads {
         return Err(Error::caller("Can not execute a script with write flag using *_ro command."));
     }

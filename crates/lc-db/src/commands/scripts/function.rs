@@ -53,6 +53,8 @@ pub(crate) struct Found {
     pub script: Bytes,
     /// Whether it has the flag `no-writes`.
     pub only_reads: bool,
+    /// Whether it has the flag `copy-restricted`.
+    pub copies_restricted: bool,
 }
 
 /// A function as its library registers it.
@@ -84,6 +86,7 @@ pub(crate) fn find(view: &View<'_>, name: &[u8]) -> Result<Found, Error> {
     Ok(Found {
         script: script(&code, &end).into(),
         only_reads: function.flags.split(',').any(|flag| flag == "no-writes"),
+        copies_restricted: function.flags.split(',').any(|flag| flag == "copy-restricted"),
     })
 }
 

@@ -117,7 +117,7 @@ def test_placements_homes_and_erasures(sites: Sites) -> None:
     assert "remote region" in earth.run("table", "alter", "private", "--placement", "everywhere").stderr
 
     def erasure() -> dict:
-        return earth.http("GET", "/v1/erasures")[1]["erasures"][0]
+        return earth.http("GET", "/v1/erasures")[1]["erasures"][-1]
 
     body = json.dumps({"keys": ["person"], "purge_now": True})
     assert earth.http("POST", "/v1/erasures", {"Content-Type": "application/json"}, body)[0] == 200

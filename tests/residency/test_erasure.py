@@ -181,7 +181,7 @@ def test_bad_requests_erase_nothing_and_repeat_no_key(start_cluster: Callable[..
         assert answer[0] == status and problem in answer[1]["detail"] and name not in str(answer), answer
     assert "no such directory" in cluster.run("erase", "open", "--backups", "/nowhere").stderr
     assert "no such erasure" in cluster.run("erase", "status", "17").stderr
-    assert cluster.cli("erase", "status") == "no erasures\n" and cluster.redis("us-east").get("open") == "1"
+    assert all(it["keys"] == 0 for it in cluster.json("erase", "status")["erasures"]) and cluster.redis("us-east").get("open") == "1"
 
     cluster.redis("eu-west").set(b"people:\xff", 1)
     started = cluster.http("POST", "/v1/erasures", {"keys": [{"base64": "cGVvcGxlOv8="}], "purge_now": True}, node="eu-west")[1]
@@ -386,7 +386,8 @@ def test_reports_and_raft_logs_lose_an_erased_value(start_cluster: Callable[...,
     create = ("--table", "orders", "--sum", "total", "--group-by")
     assert cluster.json("report", "create", "cities", *create, "city", "--person", "customer")["groups"] == []
     assert "one person" in cluster.run("report", "create", "x", *create, "customer", "--person", "customer").stderr
-    assert customer in cluster.cli("report", "create", "sales", *create, "customer")
+    assert "--person" in cluster.run("report", "create", "sales", *create, "customer").stderr
+    assert customer in cluster.cli("report", "create", "sales", *create, "customer", "--one-record-per-person")
     assert files_with_canaries(cluster.directory("us-east") / "data", customer) != []
 
     assert cluster.json("erase", *keys, "--now", node="eu-west")["state"] == "purged"
@@ -422,18 +423,21 @@ def test_only_nodes_that_may_have_the_keys_are_awaited(start_cluster: Callable[.
     assert files_with_canaries(cluster.data, older) == [] and cluster.redis("ap-northeast").get("kept") == "1"
 
 
-def test_a_narrowed_placement_can_be_purged(start_cluster: Callable[..., Cluster]) -> None:
+def test_a_narrowed_placement_is_purged_with_the_replies_from_before(start_cluster: Callable[..., Cluster]) -> None:
     cluster, secret = start_cluster(options=FAST), unique()
     cluster.create_table("users")
     cluster.redis("us-east").execute_command("WITH", "ACK", "all", "SET", "users:ann", secret)
     request = ("WITH", "ID", "visit", "EVAL", "redis.call('INCR', KEYS[1]) return redis.call('GET', KEYS[2])", 2, "visits", "users:ann")
     assert cluster.redis("us-east").execute_command(*request) == secret
     assert cluster.cli("erase", "purge") == "no erasures\n"
-    assert "erase purge" in cluster.cli("table", "alter", "users", "--placement", "eu-west")
+    assert "erase status" in cluster.cli("table", "alter", "users", "--placement", "eu-west")
     assert files_with_canaries(cluster.directory("us-east"), secret) != []
-    for _ in range(2):
-        purges = cluster.json("erase", "purge")["erasures"]
-        assert [(it["state"], it["keys"], it["tables"]) for it in purges] == [("purged", 0, ["users"])]
+    wait_until(lambda: cluster.json("erase", "status")["erasures"][0]["state"] == "deleted", "every node has the placement")
+    later = ("WITH", "ID", "later", "EVAL", "return redis.call('INCR', KEYS[1]) + redis.call('INCR', KEYS[2])", 2, "a", "b")
+    assert cluster.redis("us-east").execute_command(*later) == 2
+    wait_until(lambda: cluster.json("erase", "status")["erasures"][0]["state"] == "purged", "the purge ends by itself", timeout_s=90)
+    assert [(it["keys"], it["tables"]) for it in cluster.json("erase", "status")["erasures"]] == [(0, ["users"])]
+    assert cluster.redis("us-east").execute_command(*later) == 2
     assert [bool(files_with_canaries(cluster.directory(node), secret)) for node in cluster.nodes] == [False, True, False]
     assert cluster.redis("eu-west").get("users:ann") == secret
 

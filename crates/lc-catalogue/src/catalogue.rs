@@ -151,12 +151,14 @@ impl Catalogue {
         }
         let premises = self.move_premises(&command.change)?;
         let return_premises = self.return_premises();
+        let narrowed = self.narrowed_by_moves(&command.change);
         let Done { changed, outcome } = self.carry_out(command)?;
         if changed {
             self.give_first_homes(command);
             self.follow_move(command, premises);
             self.follow_returns(return_premises, command.at_ms);
             self.version += 1;
+            self.purge_after(command, narrowed);
             self.end_waits();
             self.end_split_after(&command.change);
         }

@@ -157,6 +157,8 @@ pub enum DatabaseChange {
     DatedMoveBegins(Vec<u8>, u64),
     /// This many of those transactions have ended. No effect if [more](Relocations::begun) have begun.
     MovesEnded(u64),
+    /// A transaction is about to commit an `ERASE`, so a purge is due within a day. It needs level 16.
+    PurgeLater,
     /// Replaces [`Database::settings`].
     Settings(BTreeMap<String, String>),
     /// Replaces [`Database::owner`]. It needs level 15.
@@ -175,6 +177,7 @@ impl DatabaseChange {
         match self {
             DatabaseChange::Create { settings, .. } if !settings.is_empty() => lc_core::Level::APPLICATIONS,
             DatabaseChange::Owner(_) | DatabaseChange::DatedMoveBegins(..) => lc_core::Level::APPLICATIONS,
+            DatabaseChange::PurgeLater => lc_core::Level::SAFE_DEFAULTS,
             _ => lc_core::Level::LIFECYCLE,
         }
     }

@@ -2,8 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use lc_core::Level;
-use lc_policy::Placement;
+use lc_core::{Dot, Level};
+use lc_policy::{Placement, sql_database};
 use serde::{Deserialize, Serialize};
 
 /// One request to erase keys, or without keys the purge of narrowed placements and deleted SQL rows.
@@ -36,6 +36,9 @@ pub struct Erasure {
     /// Set in the purge of narrowed placements: it covers their changes up to this version of the catalogue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub narrowed_upto: Option<u64>,
+    /// Set in a purge that a narrower placement or SQL's `ERASE` has begun, at level 16. It covers only its own tables.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_automatic: bool,
     /// The shards that were removed before it was complete, each with its nodes' regions by id. Shard 0 records them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub removed_shards: BTreeMap<u16, BTreeMap<u16, String>>,
@@ -152,6 +155,25 @@ impl Erasure {
         matches!(self.stage, ErasureStage::Fencing | ErasureStage::Deleting)
     }
 
+    /// Whether it is an automatic purge whose present stage waits until the purge is due.
+    ///
+    /// With key tables, the first stage runs at once. It finds the stored replies from before the narrowing, which the
+    /// second stage empties when no retry needs them any more.
+    pub fn is_postponed(&self, now_ms: u64) -> bool {
+        let has_keys = || self.tables.iter().any(|table| sql_database(table).is_none());
+        self.is_automatic && !self.is_due(now_ms) && (self.stage != ErasureStage::Fencing || !has_keys())
+    }
+
+    /// Whether splits and moves of slots must wait for it. An automatic purge has no keys that they could miss.
+    pub fn keeps_slots(&self) -> bool {
+        self.is_fenced() && !self.is_automatic
+    }
+
+    /// Whether a write is newer than the last one that its replica has reported in the previous stage.
+    pub fn precedes(&self, write: Dot) -> bool {
+        self.after.iter().any(|&(replica, seq)| write.replica.0 == replica && write.seq > seq)
+    }
+
     /// Whether its purge is due. A clock that is behind does not delay a purge that was requested at once.
     pub fn is_due(&self, now_ms: u64) -> bool {
         self.ended_ms.is_some() || self.purge_due_ms <= now_ms.max(self.requested_ms)
@@ -160,6 +182,9 @@ impl Erasure {
     /// An upper bound of its encoded size, with a report of every node.
     pub(crate) fn bytes_max(&self) -> usize {
         let removed: usize = self.removed_shards.values().flat_map(BTreeMap::values).map(|it| it.len() + 40).sum();
-        220 + removed + 48 * self.nodes.len() + self.tables.iter().map(|table| table.len() + 3).sum::<usize>()
+        220 + 20 * usize::from(self.is_automatic)
+            + removed
+            + 48 * self.nodes.len()
+            + self.tables.iter().map(|table| table.len() + 3).sum::<usize>()
     }
 }

@@ -100,7 +100,9 @@ impl Node {
         let is_active = catalogue.storing_nodes().any(|node| node.id.0 == me);
         // An excused node purges when the erasure is complete.
         let stage_of = |it: &Erasure| if it.stage == ErasureStage::Complete { ErasureStage::Purging } else { it.stage };
-        let awaits = |it: &&Erasure| is_active && stage_of(it) == stage && catalogue.awaits_erasure(it, me);
+        let awaits = |it: &&Erasure| {
+            is_active && stage_of(it) == stage && !it.is_postponed(self.right_ms()) && catalogue.awaits_erasure(it, me)
+        };
         catalogue.erasures().iter().filter(awaits).cloned().collect()
     }
 
@@ -111,6 +113,14 @@ impl Node {
         erasures
             .retain(|it| self.member.read().check_settled(&it.after, &live).map_err(|why| delay = Some(why)).is_ok());
         delay.filter(|_| erasures.is_empty()).map_or(Ok(erasures), Err)
+    }
+
+    /// The member must know of a narrowed placement, and then is not settled until it has deleted the table's rows.
+    fn require_placements(&self, catalogue: &Catalogue) -> Result<(), String> {
+        if self.tables().placement_version() < catalogue.tables().placement_version() {
+            return Err("waiting for a change of placement".to_owned());
+        }
+        Ok(())
     }
 
     /// Reports a finished stage, once this node's writes are durable. Retries until the catalogue has the report: the

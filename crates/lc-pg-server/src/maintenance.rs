@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use lc_catalogue::DatabaseState;
+use lc_env::Clock;
 use lc_node::OPERATOR;
 use lc_policy::sql_partition;
 use parking_lot::Mutex;
@@ -24,7 +25,8 @@ pub(crate) struct Maintenance(Mutex<BTreeMap<String, Arc<()>>>);
 pub(crate) fn review(server: &Arc<SqlServer>) {
     let (catalogue, tables) = (server.node.catalogue(), server.node.tables());
     let partitions = tables.iter().filter_map(|table| sql_partition(&table.name)).filter(|it| it.1 > 0);
-    let purged = catalogue.erasures().iter().filter(|erasure| erasure.is_fenced()).flat_map(|erasure| &erasure.tables);
+    let running = catalogue.erasures().iter().filter(|it| it.is_fenced() && !it.is_postponed(server.clock.wall_ms()));
+    let purged = running.flat_map(|erasure| &erasure.tables);
     let partitions = partitions.chain(purged.filter_map(|table| sql_partition(table)));
     let is_primary = |name, partition| server.node.primary_of(name, partition) == Some(server.node_id());
     let due: BTreeSet<_> =

@@ -124,6 +124,7 @@ impl Catalogue {
             {
                 return self.drop_sql_table(command, &sql_partition_table(name, *number));
             }
+            (DatabaseChange::PurgeLater, Some(_)) => return self.purge_later(name, command.at_ms),
             (DatabaseChange::Seal(entries), Some(_)) => {
                 return Ok(Done { changed: self.seal(entries), outcome: Outcome::Noted });
             }

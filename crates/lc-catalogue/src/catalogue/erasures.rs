@@ -1,5 +1,6 @@
 //! Applies changes of erasures.
 
+mod automatic;
 mod past_placements;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -44,7 +45,8 @@ impl Catalogue {
 
     /// Whether a node can have none of an erasure's values: not in records, global copies or the results of reports.
     pub fn may_excuse(&self, erasure: &Erasure, node: u16) -> bool {
-        let Some(node) = self.node(NodeId(node)) else { return false };
+        // An excused node would have to catch up by state transfer, which nobody has asked for in an automatic purge.
+        let Some(node) = self.node(NodeId(node)).filter(|_| !erasure.is_automatic) else { return false };
         let has_left_placement = |table: &str| self.had_global_fields(table) || self.may_report_a_person(table);
         let mut tables = erasure.tables.iter().filter(|table| *table != GLOBAL_ERASURE_LIST);
         tables.all(|table| !self.may_have_stored(node, table) && (erasure.keys == 0 || !has_left_placement(table)))
@@ -53,7 +55,8 @@ impl Catalogue {
     /// The tables for a purge without keys: restricted ones whose placements have changed since the last such purge, and
     /// those of SQL databases, which may have deleted rows at any time.
     pub fn unpurged_tables(&self) -> BTreeSet<String> {
-        let purged = self.erasures.iter().filter_map(|erasure| erasure.narrowed_upto).max().unwrap_or(0);
+        let requested = self.erasures.iter().filter(|erasure| !erasure.is_automatic);
+        let purged = requested.filter_map(|erasure| erasure.narrowed_upto).max().unwrap_or(0);
         let has_existed = |table: &&TableHistory| table.policy().is_some() || table.latest().catalogue_version > purged;
         let existing = self.table_names().filter_map(|name| self.history(name)).filter(has_existed);
         let databases = existing.map(TableHistory::name).filter(|name| sql_database(name).is_some());
@@ -139,6 +142,7 @@ impl Catalogue {
             ended_ms: None,
             excused: BTreeSet::new(),
             narrowed_upto: None,
+            is_automatic: false,
             removed_shards: BTreeMap::new(),
         }
     }

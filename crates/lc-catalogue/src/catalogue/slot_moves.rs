@@ -141,7 +141,7 @@ impl Catalogue {
             tables_version: self.tables.values().map(|table| table.latest().catalogue_version).max(),
             databases: self.databases.clone(),
             failover_version: self.primaries.taken_at,
-            fenced: self.erasures.iter().filter(|it| it.is_fenced()).map(|it| it.id).collect(),
+            fenced: self.erasures.iter().filter(|it| it.keeps_slots()).map(|it| it.id).collect(),
         }
     }
 

@@ -205,7 +205,7 @@ impl Catalogue {
         let fails_over = self.active_nodes().any(|node| self.is_being_fenced(node.id));
         // Both halves inherit a purge, which may not be due for a day, and takes hours in a large bucket.
         let is_erasing =
-            |it: &crate::Erasure| it.is_fenced() || it.ended_ms.is_none() && self.level() < Level::LIFECYCLE;
+            |it: &crate::Erasure| it.keeps_slots() || it.ended_ms.is_none() && self.level() < Level::LIFECYCLE;
         let changes = [
             (self.preparation.is_some() || self.declared().any(|it| it.target().is_some()), "a table is being moved"),
             (!primaries.handovers.is_empty() || !primaries.moving.is_empty(), "a table's primary is changing"),

@@ -207,7 +207,7 @@ fn effect_lines(name: &str, answer: &Value, dry_run: bool) -> String {
     lines
 }
 
-const PURGE_HINT: &str = "the old values stay in their files until `lightcone erase purge` removes them\n";
+const PURGE_HINT: &str = "a purge removes the old values from their files; `lightcone erase status` shows it\n";
 
 fn path(table: &str) -> String {
     format!("/v1/tables/{}", segment(table))

@@ -184,6 +184,7 @@ fn decoded(keys: Vec<Key>) -> Result<BTreeSet<Bytes>, Refusal> {
 /// `delays` has the nodes that have answered.
 fn progress(catalogue: &Catalogue, erasure: &Erasure, delays: &BTreeMap<u16, Delays>, now_ms: u64) -> api::Erasure {
     let state = match erasure.stage {
+        ErasureStage::Fencing | ErasureStage::Deleting if erasure.is_postponed(now_ms) => "deleted",
         ErasureStage::Fencing | ErasureStage::Deleting => "deleting",
         ErasureStage::Purging if !erasure.is_due(now_ms) => "deleted",
         ErasureStage::Purging => "purging",

@@ -98,6 +98,7 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
             }
             DatabaseChange::Deleted { .. }
             | DatabaseChange::Seal(_)
+            | DatabaseChange::PurgeLater
             | DatabaseChange::PartitionDeleted(_)
             | DatabaseChange::MoveBegins(_)
             | DatabaseChange::DatedMoveBegins(..)

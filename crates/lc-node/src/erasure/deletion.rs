@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_catalogue::{Erasure, ErasureChange, ErasureStage};
-use lc_core::ReplicaId;
-use lc_db::erasure::{ErasedKeys, KeyHash, KeyHashes, keep_request_id};
+use lc_core::{Dot, ReplicaId};
+use lc_db::erasure::{ErasedKeys, KeyHashes, keep_request_id};
 use lc_member::Redaction;
 use lc_policy::{KeyClass, Primary, Quotes, sql_database};
 
@@ -43,8 +43,17 @@ async fn run(node: &Node, stage: ErasureStage) -> Result<(), String> {
     if stage == ErasureStage::Deleting && catalogue.slot_moves().running.as_ref().is_some_and(|it| !it.is_committed()) {
         return Err("waiting for the end of a move of slots".to_owned());
     }
+    let awaiting = node.awaiting_erasures(&catalogue, stage);
+    // The replies that this node stores after its report must follow the new placements.
+    if awaiting.iter().any(|erasure| erasure.is_automatic) {
+        node.require_placements(&catalogue)?;
+        // A field that is no longer global leaves the copies by a write, which the report must cover too.
+        if !crate::storage::global_copies::is_finished(node, &catalogue.tables()) {
+            return Err("updating the copies of global fields".to_owned());
+        }
+    }
     let (mut ready, mut delay) = (Vec::new(), Ok(()));
-    for erasure in node.startable(&catalogue, node.awaiting_erasures(&catalogue, stage))? {
+    for erasure in node.startable(&catalogue, awaiting)? {
         let is_due = stage == ErasureStage::Deleting && erasure.narrowed_upto.is_some();
         match if is_due { sql::sweep(node, &catalogue, &erasure).await } else { Ok(()) } {
             Ok(()) => ready.push(erasure),
@@ -124,7 +133,7 @@ async fn fenced_keys(node: &Node, erasures: &[Erasure]) -> Result<Vec<ErasedKeys
 async fn sweep(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<usize, String> {
     // A node that lacks the lists can still be the primary of a reply for which their holders wait.
     let has_replies = |erasure: &Erasure| erasure.keys > 0 && erasure.stage == ErasureStage::Deleting;
-    if erased.is_empty() && !has_narrowing(erasures) && !erasures.iter().any(has_replies) {
+    if erased.is_empty() && !erasures.iter().any(purges_replies) && !erasures.iter().any(has_replies) {
         return Ok(0);
     }
     let Found { erased: found, mut left, stranded } = scan(node, erased, erasures).await?;
@@ -196,9 +205,10 @@ async fn scan(node: &Node, erased: &KeyHashes, erasures: &[Erasure]) -> Result<F
 
 /// Empties a stored reply that may show an erased key. Returns whether the stage must wait for that.
 fn redact(node: &Node, key: &[u8], erased: &KeyHashes, erasures: &[Erasure]) -> Result<bool, lc_db::Error> {
-    // A hash does not tell its key's table, so any key may be one of a narrowed table.
-    let is_erased = |hash: &KeyHash| has_narrowing(erasures) || erased.contains(hash);
-    let write = node.read_records(|member| member.reply_to_redact(key, &is_erased))?;
+    let write = match node.read_records(|member| member.reply_to_redact(key, &|hash| erased.contains(hash)))? {
+        None => reply_before_narrowing(node, key, erasures)?,
+        found => found,
+    };
     if write.is_none() && !may_show_unknown_key(node, key, erasures)? {
         return Ok(false);
     }
@@ -212,6 +222,15 @@ fn redact(node: &Node, key: &[u8], erased: &KeyHashes, erasures: &[Erasure]) -> 
         // After a failover, this node may be the only one to do it. Newer replies arrive for as long as clients write.
         Redaction::ByAnotherNode => erasures.iter().all(|erasure| erasure.after.iter().any(includes_write)),
     })
+}
+
+/// The write of a reply that may show a key of a narrowed table. A hash does not tell its key's table, so any key counts.
+fn reply_before_narrowing(node: &Node, key: &[u8], erasures: &[Erasure]) -> Result<Option<Dot>, lc_db::Error> {
+    if !erasures.iter().any(purges_replies) {
+        return Ok(None);
+    }
+    let write = node.read_records(|member| member.reply_to_redact(key, &|_| true))?;
+    Ok(write.filter(|write| erasures.iter().any(|it| purges_replies(it) && !(it.is_automatic && it.precedes(*write)))))
 }
 
 /// Whether a reply may show a key from a list that this region lacks. The region may have stored that key until its
@@ -236,10 +255,10 @@ fn has_exempt_primary(node: &Node, key: &[u8], erasures: &[Erasure]) -> bool {
     erasures.iter().all(|erasure| catalogue.is_exempt(erasure, primary.0))
 }
 
-/// Whether a table with clients' keys is purged after a narrowing.
-fn has_narrowing(erasures: &[Erasure]) -> bool {
-    let tables = erasures.iter().filter(|erasure| erasure.narrowed_upto.is_some()).flat_map(|erasure| &erasure.tables);
-    tables.map(|table| sql_database(table)).any(|database| database.is_none())
+/// Whether a table with clients' keys is purged after a narrowing, and the stage for its stored replies has come.
+fn purges_replies(erasure: &Erasure) -> bool {
+    let is_deleting = erasure.narrowed_upto.is_some() && erasure.stage == ErasureStage::Deleting;
+    is_deleting && erasure.tables.iter().any(|table| sql_database(table).is_none())
 }
 
 /// Writers get the member's lock between two steps of a scan.

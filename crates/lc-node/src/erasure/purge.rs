@@ -36,10 +36,7 @@ async fn run(node: &Node) -> Result<(), String> {
     if !awaiting.iter().any(is_due) {
         return Ok(());
     }
-    // The member must know of a narrowed placement, and then is not settled until it has deleted the table's rows.
-    if node.tables().placement_version() < catalogue.tables().placement_version() {
-        return Err("waiting for a change of placement".to_owned());
-    }
+    node.require_placements(&catalogue)?;
     let ready = node.startable(&catalogue, awaiting)?;
     if !ready.iter().any(is_due) {
         return Ok(());

@@ -2,7 +2,6 @@
 
 use bytes::Bytes;
 use lc_catalogue::{Catalogue, DatabaseState, Erasure};
-use lc_core::Dot;
 use lc_db::Error;
 use lc_member::SqlRemains;
 use lc_policy::sql_database;
@@ -32,14 +31,13 @@ pub(super) async fn sweep(node: &Node, catalogue: &Catalogue, erasure: &Erasure)
 }
 
 async fn is_left(node: &Node, erasure: &Erasure, remains: SqlRemains, key: &[u8]) -> Result<bool, Error> {
-    let is_later = |dot: Dot| erasure.after.iter().any(|&(replica, seq)| dot.replica.0 == replica && dot.seq > seq);
     let (mut next, mut is_left) = (Some(Bytes::new()), false);
     while let Some(from) = next {
         let (mut found, may_write);
         ((found, next), may_write) = node.read_records(|member| {
             remains.page(member, key, &from).map(|page| (page, member.may_write_in_background(key)))
         })?;
-        found.retain(|(_, dot)| !is_later(*dot));
+        found.retain(|(_, dot)| !erasure.precedes(*dot));
         is_left |= !found.is_empty();
         if remains == SqlRemains::Receipts && !found.is_empty() && may_write {
             write(node, &[key], |txn| {

@@ -60,7 +60,7 @@ fn has_same_dials(one: &Tables, other: &Tables) -> bool {
 }
 
 /// Whether this region has recorded the present dials of all its tables. A flush removes these records.
-fn is_finished(node: &Node, tables: &Tables) -> bool {
+pub(crate) fn is_finished(node: &Node, tables: &Tables) -> bool {
     // An unreadable node is no reason to scan.
     held(node, tables).all(|table| read(node, |view| view.has_finished_copies(table, &node.config.region)) != Ok(false))
 }

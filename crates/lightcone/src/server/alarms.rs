@@ -262,7 +262,9 @@ fn deleting_ms(node: &Arc<Node>) -> u64 {
     let catalogue = lc_node::SqlNode(node.clone()).catalogue();
     let is_connected = catalogue.active_nodes().all(|it| it.remote.is_none());
     let deleting = catalogue.erasures().iter().filter(|it| is_connected && it.is_fenced() && it.ended_ms.is_none());
-    deleting.map(|it| node.right_ms().saturating_sub(it.requested_ms)).max().unwrap_or(0)
+    // An automatic purge has no keys, and waits until it is due.
+    let began_ms = deleting.map(|it| if it.is_automatic { it.purge_due_ms } else { it.requested_ms });
+    began_ms.map(|began_ms| node.right_ms().saturating_sub(began_ms)).max().unwrap_or(0)
 }
 
 fn log(news: &News) {

@@ -77,6 +77,7 @@ fn is_complete(history: &TableHistory) -> bool {
     history.forgotten() == 0 && history.versions().all(|version| version.policy.is_some())
 }
 
-fn places_in(version: &Version, region: &str) -> bool {
+/// Whether a version places its table in a region, or is moving it there.
+pub(super) fn places_in(version: &Version, region: &str) -> bool {
     version.policy.iter().map(|policy| &policy.placement).chain(&version.target).any(|it| it.holds(region))
 }

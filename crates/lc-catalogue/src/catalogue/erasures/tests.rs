@@ -1,7 +1,10 @@
 use lc_core::{Level, NodeId};
 
-use crate::catalogue::testing::{alter, apply, create, three_regions};
-use crate::{Catalogue, Change, ErasureChange, ErasureStage, Refused, ReportChange, ReportDefinition, ReportResult};
+use crate::catalogue::testing::{alter, apply, create, policy, three_regions};
+use crate::{
+    Catalogue, Change, DatabaseChange, ErasureChange, ErasureStage, Refused, ReportChange, ReportDefinition,
+    ReportResult,
+};
 
 fn cluster() -> Catalogue {
     let mut catalogue = three_regions();
@@ -169,4 +172,85 @@ fn each_narrowing_is_purged_once() {
     assert_eq!(report(&mut catalogue, ErasureStage::Purging, &[1, 2, 3]), ErasureStage::Complete);
     apply(&mut catalogue, 60, alter("eu", &[("placement", "oslo")], None)).expect("narrowed");
     assert!(purge(&mut catalogue, 1));
+}
+
+fn upgraded() -> Catalogue {
+    let mut catalogue = with_eu(&[]);
+    let nodes = [1, 2, 3].map(NodeId).into();
+    apply(&mut catalogue, 35, Change::Level { level: Level::SAFE_DEFAULTS.0, nodes }).expect("raised");
+    catalogue
+}
+
+/// The tables of each automatic purge.
+fn automatic_purges(catalogue: &Catalogue) -> Vec<String> {
+    assert_eq!(Catalogue::restore(&catalogue.snapshot()).as_ref(), Ok(catalogue));
+    let purges = catalogue.erasures().iter().filter(|it| it.is_automatic);
+    purges.map(|it| Vec::from_iter(it.tables.iter().cloned()).join(" ")).collect()
+}
+
+#[test]
+fn a_narrowing_begins_a_purge_that_later_ones_join() {
+    let mut before_upgrade = with_eu(&[]);
+    apply(&mut before_upgrade, 40, alter("eu", &[RESTRICTED], None)).expect("narrowed");
+    assert!(before_upgrade.erasures().is_empty(), "an earlier release would have another catalogue");
+
+    let mut catalogue = upgraded();
+    apply(&mut catalogue, 40, create("open", &[])).expect("declared");
+    assert!(catalogue.erasures().is_empty());
+    apply(&mut catalogue, 40, alter("eu", &[RESTRICTED], None)).expect("narrowed");
+    assert_eq!(automatic_purges(&catalogue), ["eu"]);
+    let first = catalogue.erasures()[0].clone();
+    assert!(!first.is_due(1000) && first.is_due(60_000) && !first.keeps_slots());
+
+    apply(&mut catalogue, 50, create("papers", &[RESTRICTED])).expect("declared");
+    assert_eq!(automatic_purges(&catalogue), ["eu papers"], "its keys were in `default`");
+    let late = ErasureChange::Done { node: 1, stage: ErasureStage::Fencing, ids: [first.id].into(), last: (1, 10) };
+    assert!(!apply(&mut catalogue, 60, Change::Erasure(late)).expect("noted").changed);
+
+    let pending = catalogue.erasures().to_vec();
+    apply(&mut catalogue, 70, alter("eu", &[("placement", "everywhere")], None)).expect("widened");
+    assert_eq!(catalogue.erasures(), pending);
+    apply(&mut catalogue, 80, alter("eu", &[RESTRICTED], None)).expect("cancelled");
+    assert_ne!(catalogue.erasures()[0].id, pending[0].id, "kyiv has received some of the records");
+}
+
+#[test]
+fn a_database_is_purged_after_a_move_into_a_restricted_partition_and_after_erase() {
+    let (mut catalogue, policy) = (upgraded(), Box::new(policy(&[("writers", "home(oslo)"), ("ack", "majority")])));
+    let change = |catalogue: &mut Catalogue, change| {
+        apply(catalogue, 40, Change::Database { name: "shop".to_owned(), oid: 1, change }).expect("accepted");
+    };
+    change(
+        &mut catalogue,
+        DatabaseChange::Create { owner: "ann".to_owned(), policy: policy.clone(), settings: [].into() },
+    );
+    change(&mut catalogue, DatabaseChange::AddPartition { number: 2, policy });
+    change(&mut catalogue, DatabaseChange::MoveBegins([2].into()));
+    change(&mut catalogue, DatabaseChange::MovesEnded(1));
+    assert!(catalogue.erasures().is_empty());
+
+    apply(&mut catalogue, 50, alter("sql@shop:2", &[RESTRICTED], None)).expect("narrowed");
+    assert_eq!(automatic_purges(&catalogue), ["sql@shop sql@shop:2"]);
+    catalogue.erasures.clear();
+    change(&mut catalogue, DatabaseChange::MoveBegins([2].into()));
+    assert!(catalogue.erasures().is_empty(), "the old rows are not deleted yet");
+    change(&mut catalogue, DatabaseChange::MovesEnded(2));
+    assert_eq!(automatic_purges(&catalogue), ["sql@shop sql@shop:2"]);
+
+    assert!(!catalogue.has_later_purge("shop", 40), "that purge may begin before a commit ends");
+    (0..2).for_each(|_| change(&mut catalogue, DatabaseChange::PurgeLater));
+    apply(&mut catalogue, 50, alter("eu", &[RESTRICTED], None)).expect("narrowed");
+    assert_eq!(automatic_purges(&catalogue), ["sql@shop sql@shop:2", "eu sql@shop sql@shop:2"]);
+    assert!(catalogue.has_later_purge("shop", 3_600_000) && !catalogue.has_later_purge("shop", 86_400_000));
+}
+
+#[test]
+fn a_field_that_is_no_longer_global_is_purged() {
+    let mut catalogue = upgraded();
+    apply(&mut catalogue, 40, alter("eu", &[RESTRICTED, ("global_fields", "plan")], None)).expect("narrowed");
+    catalogue.erasures.clear();
+    apply(&mut catalogue, 50, alter("eu", &[("global_fields", "name,plan")], None)).expect("changed");
+    assert!(catalogue.erasures().is_empty());
+    apply(&mut catalogue, 60, alter("eu", &[("global_fields", "plan")], None)).expect("changed");
+    assert_eq!(automatic_purges(&catalogue), ["eu"]);
 }

@@ -105,7 +105,7 @@ impl Probe {
             has_feeds: node.right_ms().saturating_sub(feed_used_ms) < FEED_IDLE_MS,
             has_stopped_feed: feed_used_ms > 0 && feed_used_ms < moved_ms && node.right_ms() < feed_kept_until_ms,
             has_passed_feed: feed_used_ms >= moved_ms,
-            is_erasing: catalogue.erasures().iter().any(lc_catalogue::Erasure::is_fenced),
+            is_erasing: catalogue.erasures().iter().any(lc_catalogue::Erasure::keeps_slots),
             erasures: catalogue.erasures().iter().filter(|it| it.ended_ms.is_none()).map(|it| it.id).collect(),
             ..Probe::of_config(&node.config)
         }

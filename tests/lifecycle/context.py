@@ -93,9 +93,13 @@ class Run:
         """Retries a write with one request id until the node acknowledges it. Returns the reply."""
         with_id, replies = ("WITH", "ID", request_id or self.new_id(), *command), []
 
+        # The purge after a narrower placement comes at a time of its own, and empties the replies of earlier scripts.
+        is_restricted = any(table.placement for table in self.model.tables.values())
+        may_be_purged = with_id[2] in self.model.purged_requests or bool(request_id and command[0] == "EVAL" and is_restricted)
+
         def error() -> Any:
             replies[:] = self.send(node, [with_id])
-            is_withheld = with_id[2] in self.model.purged_requests and "applied already" in str(replies[0])
+            is_withheld = may_be_purged and "applied already" in str(replies[0])
             return isinstance(replies[0], redis.ResponseError) and not is_withheld and str(replies[0])
 
         self.until(f"{node} acknowledges {command}", error)

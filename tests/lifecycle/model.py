@@ -130,6 +130,8 @@ class Model:
     retirements: int = 0
     # The ids of scripts that preceded a purge of changed placements, which empties their replies.
     purged_requests: set[str] = field(default_factory=set)
+    # The tables that have left a region since the last purge, which the nodes therefore purge by themselves.
+    narrowed: set[str] = field(default_factory=set)
 
     def table_of(self, key: str) -> Table:
         table = self.tables.get(key.partition(":")[0])
@@ -148,6 +150,13 @@ class Model:
         for canary in self.canaries.values():
             allowed = filter(self.tables[canary.table].allows, canary.unpurged)
             canary.unpurged = set() if canary.is_erased else set(allowed)
+        self.narrowed.clear()
+
+    def purge_narrowed(self) -> None:
+        for canary in self.canaries.values():
+            if canary.table in self.narrowed and not canary.is_erased:
+                canary.unpurged = set(filter(self.tables[canary.table].allows, canary.unpurged))
+        self.narrowed.clear()
 
     def empty_script_replies(self) -> None:
         writes = filter(None, (record.last_write for record in self.records.values()))
@@ -175,6 +184,7 @@ class Model:
             canary.unpurged |= set() if canary.is_erased else canary.holders
         self.restore_points.clear()
         self.private_tables.clear()
+        self.narrowed.clear()
         self.retirements += 1
 
     def rewind_tables(self, point: RestorePoint, latest: dict[str, Table]) -> None:

@@ -15,7 +15,11 @@ def create(run: Run, name: str, table: Table, *options: str) -> None:
 
 
 def place(run: Run, name: str, table: Table) -> None:
+    before = run.model.tables[name]
     change(run, name, table, "table", "alter", name, "--placement", placement_dial(table))
+    if run.cluster.is_upgraded and any(before.allows(it) and not table.allows(it) for it in run.cluster.regions):
+        run.model.narrowed.add(name)
+        run.model.empty_script_replies()
 
 
 def change(run: Run, name: str, table: Table, *command: str) -> None:

@@ -6,7 +6,6 @@ from canaries import ALSO_INSIDE, INSIDE, MARKER, OUTSIDE, Scene
 from sessions import at, failure, value
 
 SCHEMA = f"""
-CREATE TABLE totals (n int);
 CREATE TABLE users (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), email text) LOCALITY REGIONAL BY ROW;
 CREATE UNIQUE INDEX ON users (crdb_region, email);
 CREATE TABLE patients (name text PRIMARY KEY) LOCALITY REGIONAL BY TABLE IN "{INSIDE}";
@@ -19,6 +18,7 @@ INSERT = "INSERT INTO users (email) VALUES (%s)"
 def create(scene: Scene, primary: str) -> None:
     database = at(scene.cluster, primary, "postgres").create("shop")
     database.alter(f'SET PRIMARY REGION "{primary}"')
+    database.run("psql", "-c", "CREATE TABLE totals (n int)")
     database.alter(f'ADD SUPER REGION europe VALUES "{INSIDE}", "{ALSO_INSIDE}"')
     database.run("psql", "-c", SCHEMA, "-c", "INSERT INTO totals VALUES (0)")
 
@@ -36,7 +36,9 @@ def write(scene: Scene, client: psycopg.Connection) -> None:
         client.execute("UPDATE totals SET n = n + %s", [1])
         client.execute("INSERT INTO patients VALUES (%s) RETURNING name", [scene.canary()])
     client.execute(f"UPDATE totals SET n = n + 1; DELETE FROM patients WHERE name = '{name}' RETURNING name")
+    client.execute("SET lightcone.copy_restricted = on")
     client.execute("UPDATE totals SET n = n + (SELECT count(*) FROM emails WHERE email = %s)", [name])
+    client.execute("RESET lightcone.copy_restricted")
     with client.cursor().copy("COPY users (email) FROM STDIN") as copy:
         copy.write_row([scene.canary()])
     client.execute("UPDATE totals SET n = n + 1")

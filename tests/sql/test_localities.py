@@ -196,6 +196,8 @@ def test_a_zone_configuration_places_a_table(regional_cluster, regional, databas
         number, policy = policies(regional_cluster, database_name).popitem()
         assert (number, policy["placement"], policy["writers"]) == (NEXT, [EU, US], f"home({EU})")
     assert value(client, "UPDATE t SET n = 2 RETURNING n") == 2 and failure(outside, "TABLE t") == "42501"
+    assert failure(client, "ALTER TABLE t CONFIGURE ZONE DISCARD") == "42501"
+    client.execute("SET lightcone.copy_restricted = on")
     client.execute("ALTER TABLE t CONFIGURE ZONE DISCARD")
     assert value(outside, "TABLE t") == 2
 
@@ -267,8 +269,10 @@ def test_a_restriction_that_only_the_catalogue_has_is_in_force(start_cluster, tm
     assert inside.execute("SHOW SUPER REGIONS FROM DATABASE shop").fetchall() == []
     # Until then, writers scan the table instead of locking keys, and no key leaves the placement.
     wait_until(lambda: not value(inside, "SELECT indcheckxmin FROM pg_index"), "the restored index is rebuilt")
-    assert_refused(inside, {"INSERT INTO t VALUES (1)": "42501", "CREATE TABLE copy AS TABLE t": "42501"})
-    inside.execute("ALTER TABLE t DROP CONSTRAINT t_n_key")
+    assert failure(inside, "INSERT INTO t VALUES (1)") == "42501"
+    inside.execute("ALTER TABLE t DROP CONSTRAINT t_n_key; CREATE TABLE copy (n int)")
+    inside.execute("INSERT INTO t VALUES (2)")
+    assert_refused(inside, {"INSERT INTO copy TABLE t": "42501", "CREATE TABLE other AS TABLE t": "42501"})
     inside.execute(f"ALTER DATABASE shop {RESTRICT}")
     inside.execute(f"INSERT INTO t (n, crdb_region) VALUES (1, '{EU}')")
 

@@ -203,18 +203,18 @@ def test_the_partition_of_a_dropped_table_is_not_in_the_way(zoned):
 
 def test_restricted_rows_are_not_copied_to_temporary_tables(regional):
     regional[US].connect().execute(f"{TABLES}; CREATE VIEW v AS TABLE pay")
-    regional[US].alter(RESTRICT)
     regional[US].alter(f'SET PRIMARY REGION "{EU}"')
     client = regional[EU].connect()
-    client.execute(f"CREATE TEMP TABLE t AS SELECT count(*) AS n FROM users WHERE crdb_region = '{US}'")
+    client.execute(ZONE)
+    client.execute("CREATE TEMP TABLE t AS SELECT count(*) AS n FROM users")
     for statement in [
         "CREATE TEMP TABLE u AS TABLE pay",
-        "CREATE TABLE pg_temp.u AS TABLE users",
+        "CREATE TABLE pg_temp.u AS TABLE v",
         "INSERT INTO t TABLE v",
         "UPDATE t SET n = (TABLE pay)",
         "WITH gone AS (DELETE FROM pay RETURNING n) INSERT INTO t TABLE gone",
     ]:
-        with pytest.raises(psycopg.errors.InsufficientPrivilege, match="cannot write a temporary table"):
+        with pytest.raises(psycopg.errors.InsufficientPrivilege, match="would copy restricted rows"):
             client.execute(statement)
     client.execute("INSERT INTO pay TABLE t")
 

@@ -100,11 +100,12 @@ def test_stale_reads_need_no_localities(regional_cluster):
     client = at(regional_cluster, EU, "plain").connect()
     client.execute("UPDATE t SET n = 7")
     with forwards(regional_cluster, 0):
-        for time in ("follower_read_timestamp()", "with_max_staleness('1h')", "'-1h'"):
+        for time in ("follower_read_timestamp()", "with_max_staleness('1h')"):
             assert value(client, f"SELECT n FROM t AS OF SYSTEM TIME {time}") == 7
             client.execute(f"BEGIN AS OF SYSTEM TIME {time}")
             assert value(client, "SELECT n FROM t") == 7
             client.execute("COMMIT")
+        assert failure(client, "SELECT n FROM t AS OF SYSTEM TIME '-1h'") == "0A000"
         client.execute("SET lightcone.stay = on")
         assert failure(client, "TABLE t") == "55000"
 

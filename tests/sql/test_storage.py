@@ -93,6 +93,51 @@ def test_a_purge_covers_all_partitions_and_a_new_super_region(start_cluster):
     assert [regions_with(cluster, text) for text in texts] == [[EU], [], []]
 
 
+def wait_purged(cluster: Cluster) -> None:
+    def states() -> set[str]:
+        return {it["state"] for it in cluster.http("GET", "/v1/erasures", node=EU)[1]["erasures"]}
+
+    wait_until(lambda: states() == {"purged"}, "the purge has ended by itself", timeout_s=120)
+
+
+def test_a_narrowing_purges_by_itself_also_on_nodes_that_are_down_or_restart(start_cluster):
+    cluster = start_cluster(options=NEARBY)
+    create_people(cluster, f'SET PRIMARY REGION "{EU}"')
+    row, key, moved = canaries(3)
+    add_person(cluster, EU, row)
+    cluster.redis(EU).set("papers:1", key)
+    (client := at(cluster, EU).connect()).execute(f"CREATE TABLE notes AS SELECT '{moved}'")
+    cluster.wait_converged()
+    assert [regions_with(cluster, text) for text in (row, key, moved)] == [[US, EU, AP]] * 3
+    at(cluster, EU).alter(f'ADD SUPER REGION eu VALUES "{EU}"')
+    cluster.create_table("papers", "--placement", EU)
+    cluster.fault("kill", US)
+    cluster.fault("start", US)
+    wait_purged(cluster)
+    assert [regions_with(cluster, text) for text in (row, key, moved)] == [[EU], [EU], [US, EU, AP]]
+
+    cluster.fault("kill", AP)
+    client.execute(f'ALTER TABLE notes SET LOCALITY REGIONAL IN "{EU}"')
+    wait_until(lambda: "deleting" in cluster.cli("erase", "status", node=EU), "the purge is due", timeout_s=60)
+    cluster.fault("kill", US)
+    for region in (US, AP):
+        cluster.fault("start", region)
+    wait_purged(cluster)
+    assert (regions_with(cluster, moved), value(at(cluster, EU).connect(), "TABLE notes")) == ([EU], moved)
+
+
+def test_erased_rows_are_purged_within_a_day(start_cluster):
+    cluster = start_cluster(regions=[US])
+    client = create_shop(at(cluster, US, "postgres"))
+    client.execute("INSERT INTO t VALUES (2), (3); DELETE FROM t WHERE id = 1")
+    assert cluster.json("erase", "status")["erasures"] == []
+    for number in (2, 3):
+        client.execute(f"ERASE FROM t WHERE id = {number}")
+    (purge,) = cluster.json("erase", "status")["erasures"]
+    assert (purge["state"], purge["tables"], purge["purge_due_ms"] - purge["requested_ms"]) == ("deleted", ["sql@shop"], 86_400_000)
+    assert {it["state"] for it in cluster.json("erase", "purge")["erasures"]} == {"purged"}
+
+
 def test_rows_indexes_and_the_schema_are_encrypted(node, tmp_path):
     key, (column, text) = KeyFile(tmp_path / "region.key"), canaries(2)
     server = serve_sql(node, key.section)

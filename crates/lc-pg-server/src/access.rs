@@ -332,6 +332,10 @@ impl Access for ClusterAccess {
         self.server.node.audit_statement(self.identity.audited_name(), &partition, table, counts);
     }
 
+    fn regions_of_keys(&self, table: &str) -> Option<Vec<String>> {
+        hashes::regions(&self.server.node.tables(), table)
+    }
+
     fn hashes(&self, table: &str, progress: &mut dyn FnMut(usize) -> Result<()>) -> Result<Hashes> {
         if self.role.borrow().is_some() {
             return Err(Error::unsupported("redis_hashes after SET ROLE"));

@@ -1,5 +1,6 @@
 //! The cluster's databases and users, as a session sees and changes them.
 
+use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,6 +32,8 @@ pub(crate) struct ClusterHost {
     access: ClusterAccess,
     monitor: SessionMonitor,
     partitions: PartitionTables,
+    /// See [`Host::take_notices`].
+    notices: Cell<Vec<Error>>,
 }
 
 impl ClusterHost {
@@ -41,13 +44,14 @@ impl ClusterHost {
             access: ClusterAccess::new(server, identity),
             monitor: SessionMonitor::new(server, identity),
             partitions: PartitionTables { server: server.clone(), identity: identity.clone() },
+            notices: Cell::default(),
         }
     }
 
     fn at_primary(&self, name: &str, work: &Work) -> Result<()> {
         let (database, oid) = (name.to_owned(), find(&self.server, name)?.oid);
         let identity = Identity { database, oid, settings: Vec::new(), ..Identity::clone(&self.identity) };
-        at_primary::request(&self.server, &Arc::new(identity), work)
+        at_primary::request(&self.server, &Arc::new(identity), work).map(|notices| self.notices.set(notices))
     }
 
     /// An owner whose rules cover the database gets no grant, so that it loses the database together with these rules.
@@ -127,6 +131,10 @@ impl Host for ClusterHost {
 
     fn users(&self) -> Vec<UserInfo> {
         self.access.users()
+    }
+
+    fn take_notices(&self) -> Vec<Error> {
+        self.notices.take()
     }
 
     fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()> {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use lc_core::Fault;
 use lc_db::{Caller, ClientKind, RecordAccess, Reply, Session, held_here};
 use lc_node::{Connection, OPERATOR};
+use lc_policy::{Placement, Tables};
 use lc_sql::Hashes;
 use lc_sql_types::{Error, Result, SqlState, error, utf8};
 
@@ -19,6 +20,18 @@ struct Scanner<'a> {
     connection: Connection,
     session: Session,
     progress: &'a mut dyn FnMut(usize) -> Result<()>,
+}
+
+/// The regions that may store all keys that [`read`] returns. `None` if none of them is restricted.
+pub(crate) fn regions(tables: &Tables, table: &str) -> Option<Vec<String>> {
+    let prefix = format!("{table}:");
+    let own = &tables.of_key(prefix.as_bytes()).name;
+    let read = tables.restricted().iter().filter(|it| it.name == *own || it.name.starts_with(&prefix));
+    let lists = read.filter_map(|it| match &it.policy.placement {
+        Placement::Regions(regions) => Some(regions.clone()),
+        Placement::Everywhere => None,
+    });
+    lists.reduce(|all, next| all.into_iter().filter(|region| next.contains(region)).collect())
 }
 
 pub(crate) fn read(

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use lc_catalogue::{DatabaseChange, TableHistory};
+use lc_core::Level;
+use lc_env::Clock;
 use lc_policy::{
     Ack, Failover, Home, Placement, Policy, PolicyChange, REGIONS_FOR_FAILOVER, Topology, Writers, sql_partition_table,
 };
@@ -36,6 +38,10 @@ impl Cluster for PartitionTables {
 
     fn version(&self) -> u64 {
         self.server.node.catalogue().version()
+    }
+
+    fn has_level_16(&self) -> bool {
+        self.server.node.catalogue().level() >= Level::SAFE_DEFAULTS
     }
 
     fn restrictions(&self) -> BTreeMap<Partition, Vec<String>> {
@@ -103,6 +109,14 @@ impl Cluster for PartitionTables {
     fn end_moves(&self, count: u64) -> Result<()> {
         let Identity { user, database, oid, .. } = &*self.identity;
         databases::propose(&self.server, user, database, *oid, DatabaseChange::MovesEnded(count))
+    }
+
+    fn purge_later(&self) -> Result<()> {
+        let Identity { user, database, oid, .. } = &*self.identity;
+        if !self.has_level_16() || self.server.node.catalogue().has_later_purge(database, self.server.clock.wall_ms()) {
+            return Ok(());
+        }
+        databases::propose(&self.server, user, database, *oid, DatabaseChange::PurgeLater)
     }
 
     fn advance(&self, partition: Partition, plan: &PartitionPlan, part: PlanPart) -> Result<bool> {

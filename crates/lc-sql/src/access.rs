@@ -164,7 +164,8 @@ pub fn roles_of(directory: &Directory, member: &str) -> BTreeSet<String> {
     roles.cloned().chain([member.to_owned()]).collect()
 }
 
-fn qualified(schema: &Schema, header: &Header) -> String {
+/// The name of an object, with that of its schema.
+pub(crate) fn qualified(schema: &Schema, header: &Header) -> String {
     let namespace = schema.namespace(header.namespace).map_or("", |namespace| &namespace.name);
     format!("{}.{}", quote_ident(namespace), quote_ident(&header.name))
 }

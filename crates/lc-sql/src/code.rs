@@ -21,14 +21,14 @@ mod nested;
 mod raise;
 mod sql;
 
+use lc_sql_syntax::ast::Timing;
 use lc_sql_types::{Result, Type, Value, bail};
 
 use crate::access;
 use crate::context::Context;
 use crate::schema::Function;
-use crate::state::{COPY_RESTRICTED, StoredRows};
+use crate::state::{COPY_RESTRICTED, RowsRead, StoredRows};
 use crate::stored::{Firing, Interpreter, StoredCall, guarded};
-use crate::table::require_placement;
 use compiled::Compiled;
 use frame::Frame;
 
@@ -40,14 +40,13 @@ fn within<T>(cx: &mut Context, function: &Function, work: impl FnOnce(Context) -
         bail!(INSUFFICIENT_PRIVILEGE, "the owner of {} {} does not exist", function.noun(), function.name);
     }
     let (settings, code) = (&function.settings, &mut cx.session.code);
-    let outer = (code.definer.clone(), code.may_copy_restricted);
+    let outer = code.definer.clone();
     code.definer = function.is_definer.then(|| function.owner.clone()).or(code.definer.take());
-    code.may_copy_restricted |= settings.iter().any(|(name, value)| name == COPY_RESTRICTED && value == "on");
     let earlier =
         settings.iter().map(|(name, _)| (name.clone(), cx.session.settings.get(name).unwrap_or_default().to_owned()));
     let earlier = Vec::from_iter(earlier);
     let outcome = cx.session.set_for_function(settings).and_then(|()| guarded(cx, |cx| work(cx.fork())));
-    (cx.session.code.definer, cx.session.code.may_copy_restricted) = outer;
+    cx.session.code.definer = outer;
     cx.session.set_for_function(&earlier).and(outcome)
 }
 
@@ -94,30 +93,22 @@ fn fire(cx: &mut Context, firing: &Firing) -> Result<Value> {
     let function = function.ok_or_else(|| lc_sql_types::Error::internal("the function of a trigger is missing"))?;
     let call =
         StoredCall { function, types: Vec::new(), result: Type::composite(firing.table.oid).into(), fields: None };
-    let code = &mut cx.session.code;
-    let outer = (
-        std::mem::replace(&mut code.read, firing.partitions),
-        std::mem::replace(&mut code.statement, firing.statement.clone()),
-    );
-    code.trigger_depth += 1;
+    let target = cx.session.reads.new_target();
+    let read_by_caller = cx.session.reads.replace_rows(RowsRead::of_target(target, firing.partitions));
+    let outer = std::mem::replace(&mut cx.session.code.statement, firing.statement.clone());
+    cx.session.code.trigger_depth += 1;
     let outcome = within(&mut cx, &call.function, |mut cx| {
         let compiled = Compiled::get(&mut cx, &call, Some(firing.trigger.oid))?;
         let mut frame = Frame::new(cx, &compiled, &call, Some(firing));
         frame.pass_event(firing).and_then(|()| frame.run())
     });
-    let code = &mut cx.session.code;
-    code.trigger_depth -= 1;
-    // A trigger that changes the new row can put into it what it has read.
-    if firing.trigger.timing == lc_sql_syntax::ast::Timing::Before
-        && let (Ok(Value::Record(_)), Some(row)) = (&outcome, firing.new)
-        && let Ok(partition) = firing.table.partition_of_row(row)
-        && !call.function.settings.iter().any(|(name, value)| name == COPY_RESTRICTED && value == "on")
-    {
-        code.read = code.read - firing.partitions;
-        let allowed = require_placement(&cx, firing.table, partition);
-        (cx.session.code.read, cx.session.code.statement) = outer;
-        return allowed.and(outcome);
+    cx.session.code.trigger_depth -= 1;
+    cx.session.code.statement = outer;
+    let read = cx.session.reads.replace_rows(read_by_caller).besides(Some(target));
+    let is_allowed = call.function.settings.iter().any(|(name, value)| name == COPY_RESTRICTED && value == "on");
+    // A trigger that returns the new row can put into it what it has read.
+    if firing.trigger.timing != Timing::After && firing.new.is_some() && !is_allowed {
+        cx.session.reads.add_rows(read, None);
     }
-    (code.read, code.statement) = outer;
     outcome
 }

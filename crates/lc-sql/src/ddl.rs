@@ -45,6 +45,7 @@ pub(crate) mod zone;
 use lc_sql_syntax::ast::{AlterAction, Ddl, ObjectKind};
 use lc_sql_types::{Error, Result, SqlState, bail};
 
+pub(crate) use locality::notice_unrestricted_tables;
 pub(crate) use lookup::{lock_tables, vacuum};
 pub(crate) use namespace::{drop_at_commit, drop_temporary};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};

@@ -48,6 +48,7 @@ use crate::memory::Reservation;
 use crate::plan::Program;
 use crate::plan::node::{Node, Step, Subplan};
 use crate::schema::Oid;
+use crate::state::Target;
 use crate::table::Writer;
 
 /// The steps of work between two checks for interrupts.
@@ -65,6 +66,10 @@ pub(crate) struct Variables {
     ticks: u32,
     /// The writers that have run. Their foreign keys are checked when the whole statement has.
     writers: Vec<Writer>,
+    /// The tables of these writers, each by the slot of its first column.
+    targets: Vec<(Slot, Target)>,
+    /// Set if stored code or a function with side effects can get rows that then fail a filter.
+    pub exposes_rejected_rows: bool,
     pub parameters: Vec<Value>,
     pub subplans: Vec<subplan::State>,
     /// The tables that were locked for the sake of row locks.
@@ -231,6 +236,9 @@ impl Cursor {
             )? {
                 self.phase = Phase::Ended;
             } else if m.holds(&node.filter)? {
+                if let State::Scan(scan) = &self.state {
+                    scan.note_row(m);
+                }
                 self.rows += 1;
                 return Ok(true);
             } else {

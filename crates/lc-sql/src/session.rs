@@ -167,6 +167,7 @@ impl Session {
     /// Begins a step of a statement. Planning can wait for locks too, so every step shows the session as active.
     fn enter_statement(&mut self, parsed: &Arc<Parsed>) -> Result<()> {
         self.begin_statement(parsed);
+        self.state.reads.begin_statement();
         self.admit(parsed.statement.as_ref()).map(|()| self.show_active(parsed))
     }
 

@@ -16,6 +16,7 @@ mod meter;
 pub(crate) mod notifications;
 mod owners;
 mod process;
+mod rows_read;
 mod running;
 mod seed;
 pub(crate) mod settings;
@@ -49,7 +50,8 @@ pub(crate) use meter::Meter;
 pub use meter::{Finished, Monitor, StatementTotals};
 pub(crate) use owners::keys_of;
 pub use process::Process;
-pub(crate) use running::{COPY_RESTRICTED, CodeCursor, NESTING_BYTES_MAX, Names, RunningPlan, Variable};
+pub(crate) use rows_read::{COPY_RESTRICTED, RowsRead, Target};
+pub(crate) use running::{CodeCursor, NESTING_BYTES_MAX, Names, RunningPlan, Variable};
 pub(crate) use seed::Seed;
 use settings::Settings;
 pub(crate) use statements::{DeclaredCursor, Prepared, Shape};
@@ -105,6 +107,7 @@ pub(crate) struct State {
     pub deferred: Deferred,
     pub attempt: Attempt,
     pub code: running::Running,
+    pub reads: rows_read::Reads,
     pub notifications: notifications::Notifications,
     /// The partitions that the statement must not use, because their rows do not fit its schema yet.
     pub unrecovered: Partitions,
@@ -112,6 +115,8 @@ pub(crate) struct State {
     pub moved_into: Partitions,
     /// The `created_ms` of those tables.
     pub moved_tables: std::collections::BTreeSet<u64>,
+    /// Whether the transaction has erased a row.
+    pub has_erased: bool,
     pub meter: Meter,
     pub sequences: SequenceValues,
     pub user_edits: user_edits::PendingEdits,
@@ -151,6 +156,7 @@ impl State {
             (host.access().map(|it| it.directory()), lc_acl::Grants::database(&database.name, database.oid));
         let of_user =
             directory.iter().filter_map(|it| it.user(&user)).flat_map(|it| it.rules.settings.in_database(&name));
+        let requests_copies = settings.iter().any(|(name, _)| name.eq_ignore_ascii_case(COPY_RESTRICTED));
         let settings = of_user
             .filter(|(name, value)| counts(name, value))
             .map(|(name, value)| (name.clone(), value.clone()))
@@ -182,10 +188,12 @@ impl State {
             deferred: Deferred::default(),
             attempt: Attempt::default(),
             code: Default::default(),
+            reads: Default::default(),
             notifications: Default::default(),
             unrecovered: Partitions::NONE,
             moved_into: Partitions::NONE,
             moved_tables: Default::default(),
+            has_erased: false,
             meter: Meter::default(),
             sequences: SequenceValues::default(),
             user_edits: Default::default(),
@@ -204,6 +212,9 @@ impl State {
         state.settings.role.iter().try_for_each(|role| state.check_role(role))?;
         if state.settings.is_replica {
             state.require_replica_right()?;
+        }
+        if requests_copies && state.settings.copies_restricted {
+            state.require_copy_right()?;
         }
         state.engine.add(&state.process);
         Ok(state)
@@ -317,6 +328,11 @@ impl State {
             bail!(INSUFFICIENT_PRIVILEGE, "cannot set parameter \"role\" within security-definer function");
         } else if changed.is_replica && !self.settings.is_replica {
             self.require_replica_right()?;
+        } else if changed.copies_restricted
+            && name.eq_ignore_ascii_case(COPY_RESTRICTED)
+            && !changed.began_with_copies()
+        {
+            self.require_copy_right()?;
         }
         changed
             .role
@@ -346,7 +362,7 @@ impl State {
 
     /// Applies or undoes the settings of a function. Its definition has checked the right to them.
     pub fn set_for_function(&mut self, settings: &[(String, String)]) -> Result<()> {
-        for (name, value) in settings.iter().filter(|(name, _)| name != COPY_RESTRICTED) {
+        for (name, value) in settings {
             self.settings = self.settings.with(name, Some(value), true)?;
         }
         self.add_temporary_to_path();

@@ -35,7 +35,7 @@ pub(crate) struct Firing<'a> {
     pub event: Event,
     pub old: Option<&'a [Value]>,
     pub new: Option<&'a [Value]>,
-    /// Where these rows are stored.
+    /// Where these rows are stored, or their values come from.
     pub partitions: Partitions,
     pub statement: Option<Rc<StatementEvent>>,
 }

@@ -3,7 +3,8 @@
 //! For the `UPDATE` in [`exec`](crate::exec), the writer's `update` (`writer.rs`) gets the locked row's id, its old values
 //! `(7, 10)` and its new values `(7, 8)`:
 //!
-//! 1. `place` completes the new row, checks `amount >= 0`, and determines its partition.
+//! 1. `place` completes the new row, checks `amount >= 0`, and determines its partition. That must be within the
+//!    placement of the rows that the statement has read (`copies.rs`).
 //! 2. The encoded row goes into the transaction's buffer, under its id.
 //! 3. The writer compares the old and the new key of each index. The key 7 of `stock_pkey` stays, so its entry does too.
 //!    `SET id = 8` would remove that entry, and `add_entry` would lock the key 8, check that it is free, and add it.
@@ -23,6 +24,7 @@ mod build;
 mod bulk;
 mod checks;
 mod children;
+mod copies;
 mod domain;
 mod erasure;
 mod exclusion;
@@ -59,13 +61,14 @@ pub(crate) use build::{
 };
 pub(crate) use checks::{check_deferred, set_constraints};
 pub(crate) use children::child_partitions;
+pub(crate) use copies::require_nothing_restricted;
 pub(crate) use domain::conform;
 pub(crate) use erasure::leave_out_erased;
 pub use erasure::{MapEdit, RowErasure};
 pub(crate) use foreign_key::can_refer;
 pub(crate) use inverted::TermSearch;
 pub(crate) use key::{index_range, row_id};
-pub(crate) use partitions::{nearest, require_placement, require_readable, require_unrestricted};
+pub(crate) use partitions::{nearest, require_readable};
 pub(crate) use reader::{Reader, decode_complete, fetch, likely_partition};
 pub(crate) use restored::{RowCopy, copy_partition};
 pub(crate) use rewrites::{has_null, redo_rewrites};

@@ -156,6 +156,7 @@ fn set_default(
         let rules = own.flat_map(|(_, all)| all.keys()).map(|name| SessionSettings::rule(&place, name, None));
         return Ok(edit(EditKind::Alter, role, rules.collect()));
     };
+    state.check_stored_setting(&set.name)?;
     let mut checked = Default::default();
     settings::assign(&mut checked, &set.name, settings::value_of(set)?.as_deref())?;
     let name = settings::spelling(&set.name);

@@ -91,6 +91,12 @@ def serving_nodes(run: Run) -> list[Server]:
     return run.nodes_for_table(run.model.bank.table, run.cluster.shard_of(SQL_TABLES[0])) if run.model.bank else []
 
 
+def takes_open_tables(run: Run) -> bool:
+    """Whether every node can use a new table. It stays in the super region while that has the primary region."""
+    bank = run.model.bank
+    return bool(serving_nodes(run)) and not (bank.regions and not bank.is_spread and bank.table.home == ANCHOR)
+
+
 @contextmanager
 def session(node: Server, database: str = "bank", user: str = "default") -> Iterator[psycopg.Connection]:
     """Errors that a fault can cause become `ConnectionError`, which `run.until` retries. Any other fails the seed."""
@@ -237,6 +243,8 @@ def check_secret(node: Server) -> None:
     rows, unpaired = None, "SELECT secret FROM secrets FULL JOIN receipts ON name = secret WHERE name IS NULL OR secret IS NULL"
     with session(node) as connection, suppress(psycopg.errors.InsufficientPrivilege):
         rows = connection.execute(unpaired).fetchall()
+        connection.execute("INSERT INTO receipts TABLE secrets")
+        raise AssertionError(f"{node} copies the restricted rows into a table that every region stores")
     assert rows == ([(SQL_CANARY,)] if node.region == ANCHOR else None), f"{node} reads the restricted rows {rows}"
 
 

@@ -6,10 +6,13 @@ from pathlib import Path
 
 from context import Run
 from data.orders import ORDERS_PER_CUSTOMER
+from harness import wait_until
 from workload import repeating
 
 from .registry import step
 from .remote import exchange_once
+
+PURGE_DELAY_S = 20
 
 
 def erasable(run: Run) -> list[str]:
@@ -46,6 +49,19 @@ def purge(run: Run) -> None:
         run.model.empty_script_replies()
 
 
+@step(when=lambda run: run.model.narrowed, weight=2)
+def await_automatic_purge(run: Run) -> None:
+    """No command starts the purge. `no_file_leaks` then searches the regions that have lost a table."""
+
+    def pending() -> list[dict]:
+        listed = run.cluster.anchor().get("/v1/erasures")["erasures"]
+        return [it for it in listed if it["keys"] == 0 and it["state"] != "purged" and run.model.narrowed & set(it["tables"])]
+
+    with courier(run):
+        wait_until(lambda: not pending(), "the narrowed tables are purged", run.shell.timeout_s + PURGE_DELAY_S)
+    run.model.purge_narrowed()
+
+
 def placement_purges(run: Run) -> set[str]:
     """The ids of the purges that followed a restricted table's creation, restore or new placement."""
     listed = json.loads(run.cluster.anchor().cli("erase", "status", "--json", is_noted=False))["erasures"]
@@ -70,5 +86,5 @@ def backup_options(run: Run) -> list[str | Path]:
 @step(when=lambda run: len(run.cluster.shards) == 1 and not run.model.tables["orders"].is_dropped)
 def publish_report(run: Run) -> None:
     """Each customer becomes a group, whose name is stored in the catalogue."""
-    options = ("--table", "orders", "--group-by", "customer", "--min-group", ORDERS_PER_CUSTOMER)
+    options = ("--table", "orders", "--group-by", "customer", "--min-group", ORDERS_PER_CUSTOMER, "--one-record-per-person")
     run.random.choice(run.cluster.nodes).cli("report", "create", f"customers{next(run.numbers)}", *options)

@@ -46,7 +46,7 @@ CREATE OR REPLACE TRIGGER ring BEFORE INSERT ON rings FOR EACH ROW EXECUTE FUNCT
 """
 
 
-@step(when=bank.serving_nodes, weight=2)
+@step(when=bank.takes_open_tables, weight=2)
 def notify_from_a_trigger(run: Run) -> None:
     """The trigger of an earlier step must have survived all that has happened since."""
     sender, listener = (run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2))
@@ -69,7 +69,7 @@ INSERT INTO tickets SELECT g, CASE WHEN g % 300 = 0 THEN 'open' ELSE 'done' END 
 """
 
 
-@step(when=bank.serving_nodes, weight=2)
+@step(when=bank.takes_open_tables, weight=2)
 def plan_with_statistics(run: Run) -> None:
     """Any node chooses the index that suits a value, whether it has restarted, joined or restored since the table was filled."""
     node = run.sql_random.choice(bank.serving_nodes(run))
@@ -95,7 +95,7 @@ CREATE MATERIALIZED VIEW letter_count AS SELECT count(*) FROM letters
 """
 
 
-@step(when=bank.serving_nodes, weight=2)
+@step(when=bank.takes_open_tables, weight=2)
 def search_a_new_partition(run: Run) -> None:
     """A row moves into a new partition. The indexes of earlier steps must still agree with their rows."""
     writer, reader = (run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2))
@@ -136,7 +136,7 @@ def drop_and_restore_table(run: Run) -> None:
         bank.administer(run, node, "bank", "DROP TABLE IF EXISTS copied")
 
 
-@step(when=bank.serving_nodes, weight=1)
+@step(when=bank.takes_open_tables, weight=1)
 def import_from_postgresql(run: Run) -> None:
     """A table moves into the bank. The importer is killed once, and the next one may use another node."""
     table, nodes = f"imported_{next(run.numbers)}", [run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2)]

@@ -37,6 +37,9 @@ fn read(cx: &mut Context, args: &[Value]) -> Result<Value> {
         }
         memory.grow(bytes).and_then(|()| cx.check_interrupts())
     })?;
+    if let Some(regions) = access.regions_of_keys(table) {
+        cx.session.reads.add_keys(regions);
+    }
     let members = hashes.into_iter().map(|(key, fields)| {
         (key, Json::object(fields.into_iter().map(|(name, value)| (name, Json::String(value))).collect()))
     });

@@ -79,6 +79,7 @@ impl Target {
             conflict,
             random,
             erases: false,
+            returns_rows: false,
             clauses,
             checks,
             updated,
@@ -196,6 +197,7 @@ impl Binder<'_, '_> {
         let views = std::mem::replace(&mut self.views, target.readers.clone());
         self.apply_policies(target, &mut input, &mut modify, is_read)?;
         self.views = views;
+        modify.returns_rows = !columns.is_empty();
         Ok(Relation::new(input.then(Step::Modify(Box::new(modify))), columns))
     }
 

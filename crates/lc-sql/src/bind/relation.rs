@@ -37,6 +37,7 @@ pub(super) fn scan(table: &Arc<Table>, alias: &str, first: Slot, is_only: bool) 
             table: table.clone(),
             alias: alias.to_owned(),
             first,
+            first_of_named: first,
             needed: vec![],
             paths: vec![],
             is_lookup: false,

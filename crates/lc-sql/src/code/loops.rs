@@ -2,6 +2,7 @@
 
 use lc_sql_syntax::ast::FetchDirection::{self, Absolute, Backward, Forward, Relative};
 use lc_sql_syntax::ast::plpgsql::{Instruction, Loop, Open, Sql, Target, Variable};
+use lc_sql_txn::Partitions;
 use lc_sql_types::{Error, Fields, Result, Type, Value, bail, error};
 
 use super::frame::Frame;
@@ -17,7 +18,7 @@ type Body<'a> = (Option<&'a String>, &'a [Instruction]);
 impl From<Collected> for CodeCursor {
     fn from(Collected { done, rows }: Collected) -> CodeCursor {
         let columns = done.plan.iter().flat_map(|plan| plan.columns.iter().flatten().cloned()).collect();
-        CodeCursor { columns, fields: done.fields.unwrap_or_default(), rows, position: 0 }
+        CodeCursor { columns, fields: done.fields.unwrap_or_default(), rows, sources: Partitions::NONE, position: 0 }
     }
 }
 
@@ -158,7 +159,10 @@ impl<'a> Frame<'a, '_> {
         } else if cursors.len() >= CURSORS_MAX {
             bail!(PROGRAM_LIMIT_EXCEEDED, "stored code can have at most {CURSORS_MAX} open cursors");
         }
-        self.rows_of(open).map(|rows| drop(self.cx.session.code.cursors.insert(name, rows)))
+        let mut cursor = self.rows_of(open)?;
+        cursor.sources = self.cx.session.reads.rows().all();
+        self.cx.session.code.cursors.insert(name, cursor);
+        Ok(())
     }
 
     fn cursor_name(&self, cursor: Variable) -> Result<String> {
@@ -189,6 +193,7 @@ impl<'a> Frame<'a, '_> {
         }
         let name = self.cursor_name(cursor)?;
         let cursor = self.cx.session.code.cursors.get_mut(&name).ok_or_else(|| missing(&name))?;
+        self.cx.session.reads.add_rows(cursor.sources, None);
         let ((passed, row), fields) = (cursor.advance(direction)?, cursor.fields.clone());
         self.set_count(passed);
         self.assign_row(targets, &fields, row.as_deref())

@@ -43,6 +43,16 @@ fn in_statement(mut error: Error, kind: &str, text: &str) -> Error {
     error.called_from(format_args!("SQL {kind} \"{}\"", clip(text, SHOWN_BYTES_MAX)))
 }
 
+/// Whether the literals of a statement can become part of the schema, or of the users.
+fn stores_its_text(statement: &Statement) -> bool {
+    let Statement::Ddl(ddl) = statement else { return matches!(statement, Statement::Access(_)) };
+    match &**ddl {
+        Ddl::Drop { .. } | Ddl::Truncate { .. } | Ddl::Refresh { .. } | Ddl::Reindex { .. } => false,
+        Ddl::CreateTableAs(create) => create.is_view,
+        _ => true,
+    }
+}
+
 impl<'a, 'c> Frame<'a, 'c> {
     fn is_volatile(&self) -> bool {
         self.call.function.effective_volatility() == Volatility::Volatile
@@ -172,6 +182,9 @@ impl<'a, 'c> Frame<'a, 'c> {
             let ((script, _memory), names, mut done) =
                 (crate::parse::script(self.cx.session, &text)?, self.names(None).0, Done::default());
             for ((statement, _), number) in script.statements.iter().zip(1..) {
+                if stores_its_text(statement) {
+                    crate::table::require_nothing_restricted(&self.cx)?;
+                }
                 let plan =
                     |frame: &mut Self| Plan::prepare_with(&mut frame.cx, statement, &types, false, Some(names.clone()));
                 let variables = |_: &Self| (names.clone(), types.clone());

@@ -3,7 +3,7 @@
 use lc_sql_syntax::ast::{ColumnAction, ColumnDef, Expr, ExprKind, Identity, Literal, TypeName};
 use lc_sql_syntax::parse_expr;
 use lc_sql_txn::LockMode;
-use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Volatility, bail, can_cast};
+use lc_sql_types::{Coercion, Error, Result, SqlState, Type, Value, Volatility, bail, can_cast};
 
 use super::dependency::Item;
 use super::{collation, drop, locality, lookup, save, sequence, skip_missing, text, without_position};
@@ -11,8 +11,9 @@ use crate::bind::resolve_declared;
 use crate::context::Context;
 use crate::expr::{Clause, RowExpr};
 use crate::schema::{Column, ColumnDefault, ColumnId, Declared, Object, Table, find_column};
+use crate::state::RowsRead;
 use crate::statement::Plan;
-use crate::table::{bind_default, rewrite, validate_not_null};
+use crate::table::{bind_default, require_nothing_restricted, rewrite, validate_not_null};
 
 /// Dropped columns count too, as in PostgreSQL.
 const COLUMNS_MAX: ColumnId = 1600;
@@ -209,7 +210,7 @@ pub(super) fn fill_last(cx: &mut Context, mut table: Table) -> Result<()> {
         }
         value => {
             let column = &mut table.columns[at];
-            column.missing = value.map(|value| value.eval(cx, &[])).transpose()?.unwrap_or_default();
+            column.missing = value.map(|value| evaluate(cx, &value)).transpose()?.unwrap_or_default();
             if column.not_null && column.missing.is_null() {
                 validate_not_null(cx, &table, &[table.last_column])?;
             }
@@ -290,4 +291,14 @@ pub(super) fn alter(cx: &mut Context, mut table: Table, name: &str, action: &Col
     }
     table.columns[at] = new;
     save(cx, table)
+}
+
+/// Computes a value that becomes part of a definition.
+pub(super) fn evaluate(cx: &mut Context, expr: &RowExpr) -> Result<Value> {
+    // Stored code cannot pass its variables to DDL, so only the rows that the expression itself reads count.
+    let earlier = cx.session.reads.replace_rows(RowsRead::default());
+    let value = expr.eval(cx, &[]);
+    let allowed = require_nothing_restricted(cx);
+    cx.session.reads.replace_rows(earlier);
+    allowed.and(value)
 }

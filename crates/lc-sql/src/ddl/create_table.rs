@@ -54,6 +54,8 @@ pub(super) fn create(cx: &mut Context, create: &CreateTable) -> Result<()> {
         locality::assign(cx, &mut table, locality)?;
     } else if let Some(parent) = &parent {
         partitioning::copy_locality(cx, &mut table, parent)?;
+    } else {
+        locality::assign_default(cx, &mut table)?;
     }
     for (at, definition) in declared {
         column::define_default(cx, &mut table, at, definition)?;
@@ -176,10 +178,11 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     };
     namespace::set_on_commit(cx, &header, create.on_commit)?;
     let columns = column::of_query(cx, &plan, &create.columns)?;
+    let mut table = empty(cx, header, &create.options)?;
+    locality::assign_default(cx, &mut table)?;
     // A rerun of the query undoes the writes since its snapshot, and must not undo a new temporary namespace.
     (cx.snapshot, cx.schema) = (cx.txn.refreshed(&cx.snapshot), schema);
     let execution = create.with_data.then(|| Execution::start(cx, &plan, values)).transpose()?;
-    let mut table = empty(cx, header, &create.options)?;
     for column in columns {
         column::push_like(&mut table, &column)?;
     }
@@ -187,9 +190,8 @@ pub(super) fn create_as(cx: &mut Context, create: &CreateTableAs) -> Result<Opti
     execution.map(|execution| insert_all(cx, execution, table)).transpose()
 }
 
-/// Fills a table that is empty and in the main partition. Returns the number of rows.
+/// Fills an empty table. Returns the number of rows.
 pub(super) fn insert_all(cx: &mut Context, mut execution: Execution, table: Table) -> Result<u64> {
-    execution.require_unrestricted(cx)?;
     let (mut writer, mut row, mut count) = (Writer::new(cx, &Arc::new(table))?, Vec::new(), 0);
     while let Some(values) = execution.next(cx)? {
         values.clone_into(&mut row);

@@ -7,11 +7,15 @@ use lc_sql_txn::{LockMode, LockName, Partition, Partitions};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::{column, lookup, placement, save, text};
+use crate::access;
 use crate::context::Context;
 use crate::schema::{
     ColumnId, Locality, Oid, REGION_COLUMN, REGION_TYPE, REGIONS, Regions, Table, find_column, is_temporary,
 };
 use crate::table::{rebuild_index, rewrite};
+
+/// The most tables that a notice names.
+const NAMED_TABLES_MAX: usize = 200;
 
 pub(super) fn regions(cx: &Context) -> Result<Arc<Regions>> {
     cx.schema.regions().cloned().ok_or_else(|| {
@@ -63,7 +67,7 @@ pub(super) fn resolve(cx: &mut Context, table: &mut Table, given: &ast::Locality
     let name = match given {
         ast::Locality::Global => return Ok(Locality::Global),
         ast::Locality::RegionalByTable(region) => {
-            return Ok(region.clone().map_or(Locality::Primary, Locality::Region));
+            return Ok(region.clone().map_or_else(|| regions.primary_locality(), Locality::Region));
         }
         ast::Locality::RegionalByRow(None) if table.find_column(REGION_COLUMN).is_none() => {
             return add_region_column(cx, table, &regions).map(Locality::ByRow);
@@ -90,12 +94,53 @@ fn add_region_column(cx: &mut Context, table: &mut Table, regions: &Regions) -> 
     Ok(table.last_column)
 }
 
+/// Places a new table whose statement names no locality. It stays in the super region of the primary region.
+pub(super) fn assign_default(cx: &mut Context, table: &mut Table) -> Result<()> {
+    if cx.schema.regions().is_none() {
+        return Ok(());
+    }
+    // With the lock, a concurrent `ADD SUPER REGION` either applies to the table, or names it.
+    let regions = lock_regions(cx, LockMode::AccessShare)?;
+    let Some(placement) = regions.placement_of_primary() else { return Ok(()) };
+    // A client outside could not use its own temporary table, and has no restricted values to put into it.
+    if is_temporary(&cx.schema, table.namespace) && placement.iter().all(|region| **region != *cx.session.region) {
+        return Ok(());
+    }
+    assign(cx, table, regions.primary_locality())
+}
+
+/// Names the tables that every region still stores, if the primary region is in a super region.
+pub(crate) fn notice_unrestricted_tables(cx: &mut Context) {
+    let Some(regions) = cx.schema.regions().filter(|it| it.placement_of_primary().is_some()) else { return };
+    let is_everywhere = |table: &&Arc<Table>| {
+        !is_temporary(&cx.schema, table.namespace)
+            && table.partitions.iter().all(|it| regions.placement_of(it).is_none())
+    };
+    let mut names: Vec<_> =
+        cx.schema.tables().filter(is_everywhere).map(|it| access::qualified(&cx.schema, it)).collect();
+    if names.is_empty() {
+        return;
+    }
+    names.sort_unstable();
+    if names.len() > NAMED_TABLES_MAX {
+        let others = names.drain(NAMED_TABLES_MAX..).len();
+        names.push(format!("and {others} more, which SHOW TABLES lists"));
+    }
+    let notice = error!(SUCCESSFUL_COMPLETION, "these tables are still stored in every region: {}", names.join(", "));
+    cx.session.notice(notice.with_hint(
+        "ALTER TABLE ... SET LOCALITY REGIONAL BY TABLE IN PRIMARY REGION restricts a table. Create a materialized \
+         view again. New tables are restricted.",
+    ));
+}
+
 /// Changes only the descriptor, and locks the table in its new partitions.
 pub(super) fn assign(cx: &Context, table: &mut Table, locality: Locality) -> Result<()> {
-    if locality != Locality::Primary && is_temporary(&cx.schema, table.namespace) {
+    let regions = regions(cx)?;
+    let is_in_primary = locality == Locality::Primary || locality == regions.primary_locality();
+    if !is_in_primary && is_temporary(&cx.schema, table.namespace) {
         return Err(Error::unsupported("a temporary table outside the primary region"));
     }
-    (table.partitions, table.locality) = (partitions(&*regions(cx)?, &locality)?, locality);
+    (table.partitions, table.locality) = (partitions(&regions, &locality)?, locality);
     cx.txn.lock_in_all(table.partitions, LockName::Object(table.oid), LockMode::Exclusive)
 }
 

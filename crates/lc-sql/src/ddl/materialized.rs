@@ -6,7 +6,7 @@ use lc_sql_syntax::ast::{CreateTableAs, Name, ObjectKind, Statement};
 use lc_sql_txn::{Freshness, LockMode};
 use lc_sql_types::{Result, bail};
 
-use super::{column, create_table, lookup, names, save, view};
+use super::{column, create_table, locality, lookup, names, save, view};
 use crate::context::Context;
 use crate::schema::{Index, Locality, Materialized, Oid, Table, View, is_temporary};
 use crate::statement::{Execution, Plan};
@@ -24,6 +24,7 @@ pub(super) fn create(cx: &mut Context, create: &CreateTableAs) -> Result<Option<
     for column in column::of_query(cx, &plan, &create.columns)? {
         column::push_like(&mut table, &column)?;
     }
+    locality::assign_default(cx, &mut table)?;
     let (oid, (columns, options, triggers)) = (header.oid, Default::default());
     let view = Arc::new(View { header, columns, query, sources, options, triggers });
     save(cx, Table { materialized: Some(Materialized { view, is_populated: false }), ..table })?;
@@ -77,7 +78,8 @@ fn run_query(cx: &mut Context, oid: Oid) -> Result<u64> {
 /// Every change of a table passes this check.
 pub(super) fn check(table: &Table) -> Result<()> {
     let has_parts = !(table.constraints.is_empty() && table.triggers.is_empty() && table.security.policies.is_empty());
-    if table.materialized.is_some() && (has_parts || table.locality != Locality::Primary) {
+    if table.materialized.is_some() && (has_parts || !matches!(table.locality, Locality::Primary | Locality::Region(_)))
+    {
         bail!(WRONG_OBJECT_TYPE, "\"{}\" is a materialized view", table.name);
     }
     Ok(())

@@ -23,7 +23,7 @@ pub(crate) fn prepare(cx: &mut Context, name: &Name, if_exists: bool, given: &as
 
 pub(super) fn configure(cx: &mut Context, table: &Table, given: &ast::ZoneConfig) -> Result<()> {
     let locality = match (given, &table.locality) {
-        (ast::ZoneConfig::Discard, Locality::Zone(_)) => Locality::Primary,
+        (ast::ZoneConfig::Discard, Locality::Zone(_)) => locality::regions(cx)?.primary_locality(),
         (ast::ZoneConfig::Discard, _) => return Ok(()),
         (ast::ZoneConfig::Using(options), _) => {
             let zone = resolve(&*locality::lock_regions(cx, LockMode::AccessExclusive)?, table, options)?;

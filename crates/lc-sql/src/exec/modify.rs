@@ -98,6 +98,9 @@ impl State {
     fn start(&mut self, modify: &Modify, m: &mut Machine) -> Result<()> {
         let mut writer = Writer::new(m.cx, &modify.table)?;
         (writer.erases, writer.is_upsert) = (modify.erases, modify.conflict.is_some());
+        let target = m.cx.session.reads.new_target();
+        writer.target = Some(target);
+        m.vars.targets.push((modify.first, target));
         if modify.table.triggers.is_empty() {
             writer.random = modify.random.clone();
         }
@@ -134,10 +137,18 @@ impl State {
                 change => self.change_found(modify, change, &modify.values, m)?,
             };
             if is_changed {
+                if modify.returns_rows && !modify.is_of_view() {
+                    self.note_row(m.vars.slots[modify.row().end].as_int()? as RowId, m);
+                }
                 return Ok(true);
             }
         }
         if self.is_stale { Err(request_rerun(m.cx)) } else { Ok(false) }
+    }
+
+    /// Notes a row of the table that no scan has found.
+    fn note_row(&self, id: RowId, m: &Machine) {
+        m.cx.session.reads.add_rows(Partition::of_row(id), m.vars.writers[self.writer].target);
     }
 
     fn merge(&mut self, modify: &Modify, m: &mut Machine) -> Result<bool> {
@@ -222,6 +233,7 @@ impl State {
             if values.is_empty() {
                 return Ok(false);
             }
+            self.note_row(id, m);
             m.vars.slots[row.clone()].swap_with_slice(&mut existing);
             m.vars.slots[*excluded..][..row.len()].swap_with_slice(&mut self.new);
             (m.vars.slots[row.end], m.vars.slots[modify.updated]) = (Value::Int(id as i64), Value::Int(1));

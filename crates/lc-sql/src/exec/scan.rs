@@ -14,7 +14,7 @@ use crate::expr::{Expr, Op};
 use crate::plan::node::{Functions, IndexPath, Probe, Scan, SystemScan, TermLookup};
 use crate::rows::Rows;
 use crate::schema::Index;
-use crate::state::Use;
+use crate::state::{Target, Use};
 use crate::stored::Interpreter;
 use crate::table::{
     Reader, TermSearch, index_range, likely_partition, readable, request_rerun, require_readable, row_storage,
@@ -71,6 +71,10 @@ pub(super) struct TableState {
     lookups: Lookups,
     /// The ids of the returned rows, if several paths can find the same row.
     seen: Option<Box<RowSet>>,
+    /// Where the current row is stored.
+    partition: Partitions,
+    /// Set if the scan finds the rows that its statement changes.
+    target: Option<Target>,
 }
 
 /// Steps through the paths of a scan, and through the combinations of each path's choices.
@@ -175,6 +179,12 @@ impl Lookups {
 }
 
 impl TableState {
+    /// Notes that the values of the current row can reach other rows.
+    #[inline]
+    pub fn note_row(&self, m: &Machine) {
+        m.cx.session.reads.add_rows(self.partition, self.target);
+    }
+
     pub fn next(&mut self, scan: &Scan, starting: bool, m: &mut Machine) -> Result<bool> {
         let reader = self.reader.get_or_insert_with(|| Reader::new(&scan.table, &scan.needed));
         if starting {
@@ -194,6 +204,7 @@ impl TableState {
                 return widen(scan, wanted - read, m);
             }
             access::note(m.cx, &scan.table, read, Use::Read);
+            self.target = m.vars.targets.iter().find(|it| it.0 == scan.first_of_named).map(|it| it.1);
             reader.within(read);
             if scan.paths.len() > 1 {
                 self.seen.get_or_insert_default().clear(m);
@@ -211,7 +222,10 @@ impl TableState {
                 reader.next_through(m.cx.txn, &mut m.vars.slots[scan.first..scan.row_id()], covering)?
             {
                 m.vars.slots[scan.row_id()] = Value::Int(id as i64);
-                m.cx.session.code.read |= Partition::of_row(id);
+                self.partition = Partition::of_row(id).into();
+                if m.vars.exposes_rejected_rows {
+                    m.cx.session.reads.add_rows(self.partition, self.target);
+                }
                 if self.lookups.unfound.take().is_some() && m.vars.checks_moves {
                     let others = readable(m.cx, self.lookups.unread)?;
                     if !others.is_empty() && m.cx.txn.may_have_moved(row_storage(&scan.table, id), &id.to_be_bytes())? {

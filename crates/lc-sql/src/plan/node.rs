@@ -81,6 +81,8 @@ pub(crate) struct Scan {
     pub alias: String,
     /// The slot of the first column. The other columns follow, and then the row id.
     pub first: Slot,
+    /// That slot in the table that the statement names. It differs for a leaf that has another order of columns.
+    pub first_of_named: Slot,
     pub needed: Vec<bool>,
     /// Empty for a sequential scan. The rows of several paths are united.
     pub paths: Vec<IndexPath>,
@@ -314,6 +316,8 @@ pub(crate) struct Modify {
     pub conflict: Option<Conflict>,
     pub random: Random,
     pub erases: bool,
+    /// Whether the statement has `RETURNING`.
+    pub returns_rows: bool,
     /// The `WHEN` clauses of a `MERGE`.
     pub clauses: Vec<MergeClause>,
     pub checks: Vec<RowCheck>,

@@ -16,6 +16,10 @@ pub trait Cluster {
     fn version(&self) -> u64 {
         0
     }
+    /// Whether every node has format level 16.
+    fn has_level_16(&self) -> bool {
+        true
+    }
     /// The placements that the catalogue has at that version or later.
     fn restrictions(&self) -> Restrictions {
         Restrictions::new()
@@ -50,6 +54,10 @@ pub trait Cluster {
     }
     /// Records that this many moves have committed or failed by now.
     fn end_moves(&self, _count: u64) -> Result<()> {
+        Ok(())
+    }
+    /// Makes sure that a purge within a day removes the rows that a transaction erases now from all files.
+    fn purge_later(&self) -> Result<()> {
         Ok(())
     }
     /// Takes one step towards a part of the plan. True once that part is in force.

@@ -71,7 +71,7 @@ pub enum Survival {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Locality {
-    /// `REGIONAL BY TABLE IN PRIMARY REGION`, and every table of a database without regions.
+    /// The main partition: a primary region outside all super regions, and every table of a database without regions.
     Primary,
     Global,
     /// `REGIONAL BY TABLE IN` a region.
@@ -95,6 +95,17 @@ impl Regions {
     /// The region itself if the database has it, otherwise the primary region.
     pub fn or_primary<'a>(&'a self, region: &'a str) -> &'a str {
         if self.partition_of(region).is_some() { region } else { &self.primary }
+    }
+
+    /// The only regions that may store the rows of the primary region. `None` unless it is in a super region.
+    pub fn placement_of_primary(&self) -> Option<&[String]> {
+        self.placement_of(self.partition_of(&self.primary)?)
+    }
+
+    /// The locality of a table in the primary region. The main partition is stored everywhere, so it will not do for
+    /// a primary region in a super region.
+    pub fn primary_locality(&self) -> Locality {
+        self.placement_of_primary().map_or(Locality::Primary, |_| Locality::Region(self.primary.clone()))
     }
 
     /// The partitions of a `REGIONAL BY ROW` table.

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Session;
 use super::routing::MOVABLE_SAVEPOINTS_MAX;
+use crate::schema::Cluster;
 use crate::state::settings::Layers;
 use crate::state::{Deferred, Mark};
 use crate::statement::freshness_of;
@@ -114,6 +115,8 @@ impl Session {
             if !self.state.moved_into.is_empty() {
                 self.end_moves(LockWait::Wait);
             }
+            // The purge may have begun during a long commit. The rows are erased, whether this fails or not.
+            _ = self.schedule_purge();
             self.end_transaction(true);
             self.txn.fold_last_commit();
         } else {
@@ -136,7 +139,13 @@ impl Session {
                 cluster.begin_move(self.state.moved_into, Some(created_ms).filter(|ms| *ms > 0))?;
             }
         }
+        self.schedule_purge()?;
         self.state.apply_user_edits()
+    }
+
+    /// Precedes the commit, so that no crash leaves erased rows without their purge.
+    fn schedule_purge(&self) -> Result<()> {
+        self.state.host.cluster().filter(|_| self.state.has_erased).map_or(Ok(()), Cluster::purge_later)
     }
 
     /// Between transactions, records a time by which all moves of tables have ended, also those of crashed nodes.
@@ -166,7 +175,7 @@ impl Session {
         state.dropped_at_commit.clear();
         state.code.end_transaction();
         state.truncate_user_edits(0);
-        (state.moved_into, state.moved_tables) = Default::default();
+        (state.moved_into, state.moved_tables, state.has_erased) = Default::default();
         (state.deferred, state.has_queried, state.transaction_id) = (Deferred::default(), false, None);
         (self.copy, self.block) = (None, Block::default());
         for (name, value) in MODES.into_iter().zip(chained.into_iter().flatten()) {
@@ -347,8 +356,7 @@ impl Session {
         } else if self.state.has_queried || self.block.is_pinned || !self.block.savepoints.is_empty() {
             bail!(ACTIVE_SQL_TRANSACTION, "AS OF SYSTEM TIME must be set before any query or savepoint");
         }
-        let limit =
-            if let Freshness::Bounded(limit) = freshness_of(&mut self.state, as_of) { Some(limit) } else { None };
+        let limit = if let Freshness::Bounded(limit) = freshness_of(as_of)? { Some(limit) } else { None };
         self.block.staleness = Some(Staleness { limit });
         Ok(())
     }

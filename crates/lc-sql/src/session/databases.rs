@@ -99,7 +99,10 @@ impl Session {
         };
         match name == self.state.database.name {
             true => self.change_regions(&change)?,
-            false => self.state.host.change_database(name, DatabaseChange::Regions(change))?,
+            false => {
+                self.state.host.change_database(name, DatabaseChange::Regions(change))?;
+                self.state.host.take_notices().into_iter().for_each(|notice| self.state.notice(notice));
+            }
         }
         Ok(tag)
     }
@@ -123,6 +126,7 @@ impl Session {
         let (tag, mut values) = (self.admit_change("ALTER DATABASE")?, self.find_database(name)?.settings);
         match set {
             Some(set) => {
+                self.state.check_stored_setting(&set.name)?;
                 let value = settings::value_of(set)?;
                 settings::require_format(&self.txn, &set.name, value.as_deref())?;
                 settings::assign(&mut values, &set.name, value.as_deref())?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use lc_sql_syntax::ast::{Expr, Statement};
+use lc_sql_txn::Partitions;
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::confirmation::{Confirmed, confirmed};
@@ -73,6 +74,8 @@ pub(super) struct Portal {
     pub savepoint_count: Option<u64>,
     /// Keeps a cursor in `pg_cursors`.
     pub shown: Option<Arc<crate::state::DeclaredCursor>>,
+    /// Where the rows are that the arguments of `EXECUTE` have read.
+    read_by_arguments: Partitions,
     /// For the parameters of a named portal.
     memory: Option<Reservation>,
 }
@@ -96,6 +99,7 @@ impl Portal {
             is_held: false,
             savepoint_count: None,
             shown: None,
+            read_by_arguments: Partitions::NONE,
             memory: None,
         }
     }
@@ -175,7 +179,7 @@ impl Session {
             Some((outer, (name, arguments))) => self.bind_arguments(outer, name, arguments)?,
             None => (self.columns_without_plan(&parsed), Stage::Unplanned),
         };
-        Ok(Portal::new(parsed, columns, stage))
+        Ok(Portal { read_by_arguments: self.state.reads.rows().all(), ..Portal::new(parsed, columns, stage) })
     }
 
     fn bind_arguments(&mut self, outer: &Statement, name: &str, arguments: &[Expr]) -> Result<(Columns, Stage)> {
@@ -227,6 +231,7 @@ impl Session {
     pub fn execute(&mut self, name: &str, limit: Option<u64>, out: &mut dyn Output) -> Result<Outcome> {
         let (name, mut portal) = self.portals.remove_entry(name).ok_or_else(|| self.missing_portal(name))?;
         self.enter_statement(&portal.parsed)?;
+        self.state.reads.add_rows(portal.read_by_arguments, None);
         self.routing.is_home_given = false;
         let txn = self.txn.clone();
         let outcome = confirmed(&txn, self.run(&mut portal, limit, &mut Confirmed { txn: &txn, out }))?;

@@ -9,7 +9,7 @@ use lc_sql_types::Result;
 
 use super::Session;
 use crate::context::Context;
-use crate::ddl::{RegionPlan, zone};
+use crate::ddl::{RegionPlan, notice_unrestricted_tables, zone};
 use crate::schema::{PlanPart, RegionChange};
 
 impl Session {
@@ -33,6 +33,12 @@ impl Session {
         // This does nothing, unless another statement came in between.
         plan.place(cx)?;
         plan.store(cx)?;
+        if matches!(
+            change,
+            RegionChange::AddSuper { .. } | RegionChange::AlterSuper { .. } | RegionChange::SetPrimary { .. }
+        ) {
+            notice_unrestricted_tables(cx);
+        }
         if matches!(change, RegionChange::SetPrimary { .. }) {
             // Only the main primary can commit, so it moves last.
             cx.txn.commit(None)?;

@@ -52,6 +52,8 @@ impl Reported {
 pub struct Border {
     region: String,
     relations: BTreeSet<String>,
+    /// Whether the region may not have a new table in the primary region, because it has failed over to outside.
+    excludes_new_tables: bool,
 }
 
 impl Residency {
@@ -193,11 +195,15 @@ impl Border {
 
     /// Whether DDL can give restricted rows a name that this border lacks.
     fn is_outdated_by(&self, ddl: &Ddl, tables: &[String]) -> bool {
-        let may_restrict = |it: &Locality| !matches!(it, Locality::Global | Locality::RegionalByTable(None));
+        let may_restrict = |it: &Locality| match it {
+            Locality::Global => false,
+            Locality::RegionalByTable(None) => self.excludes_new_tables,
+            _ => true,
+        };
         match ddl {
             Ddl::CreateTable(table) => {
                 table.partition_of.iter().any(|it| self.relations.contains(&it.0.name))
-                    || table.locality.as_ref().is_some_and(may_restrict)
+                    || table.locality.as_ref().map_or(self.excludes_new_tables, may_restrict)
             }
             Ddl::Alter { name, actions, .. } => actions.iter().any(|action| match action {
                 AlterAction::SetLocality(locality) => may_restrict(locality),
@@ -248,7 +254,9 @@ impl Session {
         let reported = &self.residency.reported.restricted;
         let is_outside = !reported.is_empty() || !self.residency.withheld_from(region).is_empty();
         let relations = || &self.residency.relations_withheld_from(region) | reported;
-        Ok(is_outside.then(|| Border { region: region.to_owned(), relations: relations() }))
+        let of_primary = self.residency.regions.as_ref().and_then(|it| it.placement_of_primary());
+        let excludes_new_tables = of_primary.is_some_and(|placement| placement.iter().all(|it| it != region));
+        Ok(is_outside.then(|| Border { region: region.to_owned(), relations: relations(), excludes_new_tables }))
     }
 
     /// Fails if a query must not be sent across the border. That includes one that cannot be parsed.

@@ -9,7 +9,7 @@ use lc_sql_syntax::quote_ident;
 use lc_sql_txn::Partition;
 use lc_sql_types::{Result, error};
 
-use super::State;
+use super::{COPY_RESTRICTED, State};
 use crate::schema::Header;
 
 /// The role whose members may do everything in the current database.
@@ -51,6 +51,8 @@ pub trait Access {
     fn audit(&self, table: &str, partition: Partition, how: Use);
     /// The hashes of a table of the Redis protocol. `progress` gets the bytes of each step, and may end the read.
     fn hashes(&self, table: &str, progress: &mut dyn FnMut(usize) -> Result<()>) -> Result<Hashes>;
+    /// The regions that may store all keys of such a table and of its partitions. `None` if none is restricted.
+    fn regions_of_keys(&self, table: &str) -> Option<Vec<String>>;
 }
 
 /// What a statement has done with a table. Of several, the last variant counts.
@@ -109,6 +111,23 @@ impl State {
             "permission denied to change the schema of database \"{}\"", self.database.name
         )
         .with_hint(format!("A superuser can run GRANT {OWNER_ROLE} TO {}.", quote_ident(&self.user))))
+    }
+
+    /// Fails unless the user may allow copies of restricted rows.
+    pub fn require_copy_right(&self) -> Result<()> {
+        self.require_admin(&format!("setting, {COPY_RESTRICTED},"))
+    }
+
+    /// Checks a setting that `ALTER ROLE` or `ALTER DATABASE` stores for later sessions.
+    pub fn check_stored_setting(&self, name: &str) -> Result<()> {
+        if !name.eq_ignore_ascii_case(COPY_RESTRICTED) {
+            return Ok(());
+        } else if self.host.cluster().is_some_and(|cluster| !cluster.has_level_16()) {
+            // An older node would refuse those sessions.
+            return Err(error!(FEATURE_NOT_SUPPORTED, "a default for {COPY_RESTRICTED} needs format level 16")
+                .with_hint("Complete the upgrade of all nodes; the level then rises by itself."));
+        }
+        self.require_copy_right()
     }
 
     /// Fails unless the user may choose where data is stored.

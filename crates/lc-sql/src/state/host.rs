@@ -56,6 +56,10 @@ pub trait Host {
     }
     /// Makes a change if the user has the right to. It cannot be rolled back.
     fn change_database(&self, name: &str, change: DatabaseChange) -> Result<()>;
+    /// The notices that the last change of another database's regions has caused in that database.
+    fn take_notices(&self) -> Vec<Error> {
+        Vec::new()
+    }
     /// Reads a database from the node's archive. `check` fails once the statement is interrupted.
     fn past(&self, _database: &str, _time_ms: u64, _check: &dyn Fn() -> Result<()>) -> Result<Past> {
         Err(Error::unsupported("RESTORE on this server"))

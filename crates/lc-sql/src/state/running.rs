@@ -15,9 +15,6 @@ use crate::schema::{Column, Oid, Schema};
 /// The part of a session's stack that nested calls may fill. The rest is for the innermost statement.
 pub(crate) const NESTING_BYTES_MAX: usize = 16 << 20;
 
-/// The setting with which an admin lets a function copy restricted rows into a wider placement.
-pub(crate) const COPY_RESTRICTED: &str = "lightcone.copy_restricted";
-
 /// A session's state of stored code.
 #[derive(Default)]
 pub(crate) struct Running {
@@ -31,9 +28,6 @@ pub(crate) struct Running {
     pub definer: Option<String>,
     /// Whether [`as_owner`](crate::stored::as_owner) is running.
     pub is_maintaining: bool,
-    pub may_copy_restricted: bool,
-    /// The partitions of the rows that the statement, or else the innermost trigger, has seen.
-    pub read: Partitions,
     /// The running statements that run stored code, outermost first.
     pub plans: Vec<Arc<dyn RunningPlan>>,
     /// The number of updates and deletes of each table that stored code has begun in this transaction.
@@ -78,6 +72,8 @@ pub(crate) struct CodeCursor {
     pub columns: Arc<[ResultColumn]>,
     pub fields: Fields,
     pub rows: StoredRows,
+    /// Where the rows may come from. A later statement can fetch them.
+    pub sources: Partitions,
     /// 0 before the first row.
     pub position: i64,
 }

@@ -13,7 +13,7 @@ use lc_sql_txn::{Format, Isolation, Transaction};
 use lc_sql_types::{Collation, Encoding, Error, Result, Style, Zone, bail, error, quote_ident};
 use serde::{Deserialize, Serialize};
 
-use super::DatabaseLocale;
+use super::{COPY_RESTRICTED, DatabaseLocale};
 
 /// Applications may invent settings, so their total size needs a limit.
 const BYTES_MAX: usize = 256 << 10;
@@ -68,6 +68,8 @@ pub(crate) struct Settings {
     pub is_read_only: bool,
     pub reads_locally: bool,
     pub stays: bool,
+    /// `lightcone.copy_restricted`.
+    pub copies_restricted: bool,
     /// `session_replication_role` is `replica`.
     pub is_replica: bool,
     /// Whether a `LISTEN` is committed.
@@ -131,6 +133,7 @@ impl From<Layers> for Settings {
             is_read_only: get("transaction_read_only") == "on",
             reads_locally: get("lightcone.read") == "session",
             stays: get("lightcone.stay") == "on",
+            copies_restricted: get(COPY_RESTRICTED) == "on",
             is_listening,
             is_replica: get("session_replication_role") == "replica",
             statement_timeout: timeout(get("statement_timeout")),
@@ -162,6 +165,11 @@ impl Settings {
 
     pub fn get(&self, name: &str) -> Result<&str> {
         self.layers.get(name).ok_or_else(|| unknown(name))
+    }
+
+    /// Whether `lightcone.copy_restricted` is on after `RESET`, which an admin has allowed.
+    pub(crate) fn began_with_copies(&self) -> bool {
+        self.layers.initial.get(COPY_RESTRICTED).is_some_and(|value| value == "on")
     }
 
     pub(crate) fn timeout(&self, name: &str) -> Option<Duration> {
@@ -326,12 +334,7 @@ pub(crate) fn require_format(txn: &Transaction, name: &str, value: Option<&str>)
 pub(crate) fn function_setting(session: &super::State, set: &Set) -> Result<(String, Option<String>)> {
     let (name, value, mut checked) = (spelling(&set.name), value_of(set)?, BTreeMap::new());
     match &*name {
-        super::COPY_RESTRICTED => {
-            session.require_admin("setting")?;
-            let value =
-                value.map(|it| if lc_sql_types::parse_bool(&it) == Some(true) { "on" } else { "off" }.to_owned());
-            return Ok((name, value));
-        }
+        COPY_RESTRICTED => session.require_copy_right()?,
         "role" | "client_encoding" => {
             return Err(Error::unsupported(format_args!("{name} as the setting of a function")));
         }

@@ -12,11 +12,10 @@ use crate::access;
 use crate::context::Context;
 use crate::exec::{Cursor, Footprint, Machine, Variables};
 use crate::rows::Spool;
-use crate::schema::{ColumnId, Oid, is_temporary};
+use crate::schema::{ColumnId, Oid};
 use crate::state::Attempt;
 use crate::table::{
-    batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable,
-    require_unrestricted, rerunnable,
+    batched, local, locked_schema, readable, request_rerun, require_fitting_table, require_readable, rerunnable,
 };
 
 /// A query that may need more partitions holds back this much of its result. Then it runs again with all of them.
@@ -36,6 +35,8 @@ pub(crate) struct Execution {
     is_complete: bool,
     /// Set if rows are locked only as they are fetched.
     on_demand: Option<Start>,
+    /// Where the rows are that it has read. A cursor's sort hands them to its functions in later statements.
+    read: Partitions,
 }
 
 /// What the attempts of a statement hand on to each other.
@@ -71,9 +72,7 @@ impl Plan {
 impl Execution {
     /// May move the context on to a newer snapshot and schema.
     pub fn start(cx: &mut Context, plan: &Arc<Plan>, mut parameters: Vec<Value>) -> Result<Execution> {
-        if !cx.session.code.is_running() {
-            cx.session.code.read = Partitions::NONE;
-        }
+        let read_before = cx.session.reads.rows();
         let mut start = Start::new(cx, plan)?;
         let expected = plan.explain.as_ref().filter(|_| cx.schema.regions().is_some());
         let expected = expected.map(|_| plan.expected_distance(cx, &parameters)).transpose()?;
@@ -95,10 +94,12 @@ impl Execution {
                     let lines = explain.lines(&plan.program, cursor, m, began, expected)?;
                     lines.into_iter().try_for_each(|line| rows.push(&[line.into()], &[], m))?;
                 }
+                execution.read = cx.session.reads.rows().all();
                 return Ok(execution);
             }
             cx.session.deferred.rollback_to(&deferred);
             cx.session.truncate_notices(notices);
+            cx.session.reads.replace_rows(read_before);
             start.undo(cx, &execution.snapshot, unread)?;
             parameters = execution.vars.parameters;
         }
@@ -109,9 +110,11 @@ impl Execution {
             return Err(error.clone());
         }
         plan.program.storages.iter().try_for_each(|storage| cx.txn.will_read(&cx.snapshot, *storage))?;
-        let vars = Variables::new(&plan.program, parameters, plan.explain.as_ref().is_some_and(|it| it.timing));
-        let (snapshot, (cursor, row, held, on_demand)) = (cx.snapshot.clone(), Default::default());
-        Ok(Execution { plan, snapshot, vars, cursor, row, held, returned: 0, is_complete: false, on_demand })
+        let mut vars = Variables::new(&plan.program, parameters, plan.explain.as_ref().is_some_and(|it| it.timing));
+        // Stored code can catch an error that quotes a rejected row.
+        vars.exposes_rejected_rows = plan.runs_code || plan.calls_volatile || cx.session.code.is_running();
+        let (snapshot, (cursor, row, held, on_demand, read)) = (cx.snapshot.clone(), Default::default());
+        Ok(Execution { plan, snapshot, vars, cursor, row, held, returned: 0, is_complete: false, on_demand, read })
     }
 
     fn parts<'a, 'c>(
@@ -184,15 +187,13 @@ impl Execution {
             return self.held.get(self.returned - 1).map(Some);
         }
         let mut row = std::mem::take(&mut self.row);
+        if !cx.session.code.is_running() {
+            cx.session.reads.add_rows(self.read, None);
+        }
         let is_found = self.in_use(cx, |it, cx| it.compute(cx, &mut row))?;
+        self.read = cx.session.reads.rows().all();
         self.row = row;
         Ok(is_found.then_some(&self.row))
-    }
-
-    /// For a query whose rows go into a table that every region stores.
-    pub fn require_unrestricted(&self, cx: &mut Context) -> Result<()> {
-        let footprint = Footprint::of(cx, &self.plan.program, &self.vars.parameters, false)?;
-        require_unrestricted(cx, footprint.possible | footprint.all_locked())
     }
 
     /// The rows that the statement has changed, or that the query has computed so far.
@@ -267,9 +268,6 @@ impl Start {
         }
         let footprint = Footprint::of(cx, &plan.program, parameters, false)?;
         footprint.certain.iter().try_for_each(|(table, partitions)| require_readable(cx, table, *partitions))?;
-        if plan.writes.iter().filter_map(|oid| cx.schema.table(*oid)).any(|it| is_temporary(&cx.schema, it.namespace)) {
-            require_unrestricted(cx, footprint.possible | footprint.all_locked())?;
-        }
         for (table, partitions) in &footprint.locked {
             local(cx, *partitions)?.iter().try_for_each(|partition| self.lock_table(cx, *table, partition))?;
         }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use lc_sql_syntax::ast::AsOf;
 use lc_sql_txn::{Freshness, Isolation, Partition, Partitions};
-use lc_sql_types::{Error, Result, Value, error};
+use lc_sql_types::{Error, Result, Value};
 
 use super::Plan;
 use crate::context::Context;
@@ -12,7 +12,6 @@ use crate::exec::Footprint;
 use crate::plan::node::Change;
 use crate::plan::regions::{TableUse, Write};
 use crate::schema::Schema;
-use crate::state::State;
 use crate::table::{child_partitions, key_partition, nearest};
 
 pub(crate) struct Route {
@@ -26,14 +25,13 @@ pub(super) struct Distance {
     pub round_trips: u64,
 }
 
-pub(crate) fn freshness_of(session: &mut State, as_of: AsOf) -> Freshness {
+pub(crate) fn freshness_of(as_of: AsOf) -> Result<Freshness> {
     match as_of {
-        AsOf::FollowerRead => Freshness::Local,
-        AsOf::MaxStaleness(limit) => Freshness::Bounded(limit),
-        AsOf::Ago(limit) => {
-            session.notice(error!(SUCCESSFUL_COMPLETION, "the rows may be newer than AS OF SYSTEM TIME asks for"));
-            Freshness::Bounded(limit)
-        }
+        AsOf::FollowerRead => Ok(Freshness::Local),
+        AsOf::MaxStaleness(limit) => Ok(Freshness::Bounded(limit)),
+        // A node keeps no old versions for this, so it could answer only with the present rows.
+        AsOf::Ago(_) => Err(Error::unsupported("AS OF SYSTEM TIME with a time in the past")
+            .with_hint("For a local read, use with_max_staleness('10s'). For earlier rows, use RESTORE TABLE.")),
     }
 }
 
@@ -87,7 +85,7 @@ impl Plan {
                 Err(Error::unsupported("AS OF SYSTEM TIME on a statement above READ COMMITTED or after a write")
                     .with_hint("Use BEGIN AS OF SYSTEM TIME."))
             }
-            Some(as_of) => Ok(freshness_of(cx.session, as_of)),
+            Some(as_of) => freshness_of(as_of),
             None if self.locked_tables.is_empty() => Ok(cx.session.freshness),
             None => Ok(Freshness::Strong),
         }

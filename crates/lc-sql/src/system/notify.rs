@@ -30,7 +30,7 @@ pub(super) fn notify(cx: &mut Context, arguments: &[Value]) -> Result<Value> {
 /// A payload can have the values of the rows that its statement has seen, so it stays within their placement. Otherwise
 /// it reaches every region, and if possible it adds no partition to the commit.
 fn partition_for_payload(cx: &Context) -> Result<Partition> {
-    let (seen, home) = (cx.session.code.read, cx.txn.home());
+    let (seen, home) = (cx.session.reads.rows().all(), cx.txn.home());
     let Some(regions) = cx.schema.regions() else { return Ok(Partition::MAIN) };
     let unrestricted = regions.placement_of(home).is_none().then_some(home);
     let mut candidates = unrestricted.into_iter().chain([Partition::MAIN, home]).chain(seen.iter());

@@ -27,6 +27,7 @@ pub(super) fn columns(rows: &mut Rows, table: &Table) -> Result<()> {
     let partitions = sizes::readable_partitions(cx, table).collect();
     let statistics = Statistics::gather(cx, table, partitions)?;
     crate::access::note(cx, table, partitions, crate::state::Use::Read);
+    cx.session.reads.add_rows(partitions, None);
     for (column, it) in table.columns.iter().zip(&statistics.columns).filter(|(column, _)| may_read(Some(column.id))) {
         let text = |values: Vec<&Value>| {
             let texts = values.iter().map(|value| value.to_text(column.ty, cx)).collect::<Result<Vec<_>>>()?;

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use lc_sql_txn::{Direction, Format, KeyRange, LockWait, Partition, Scan, Snapshot, StorageId, Transaction};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
+use super::copies::require_placement;
 use super::exclusion::Exclusion;
 use super::foreign_key::Link;
 use super::key::{EntryKey, encode_prefix, row_id};
@@ -330,6 +331,7 @@ fn copy_rows(
         if is_task && target != partition {
             return Err(immovable(&cx.schema, table, partition));
         }
+        require_placement(cx, table, target, cx.session.reads.rows().all() | partition)?;
         let id = if target == partition { id } else { target.row(cx.txn.next_row_id()?) };
         cx.txn.put(table.storage.in_partition(target), &id.to_be_bytes(), encode(table, &new, &mut buffer))
     })

@@ -16,7 +16,7 @@ use super::unique::UniqueKey;
 use super::{RowId, batched, fetch, is_wide, locked_schema, rerunnable, rules, triggers, violation};
 use crate::context::Context;
 use crate::schema::{Action, ConstraintKind, Oid, Schema};
-use crate::state::{Attempt, Check, CheckKind, Modes, Queue};
+use crate::state::{Attempt, Check, CheckKind, Modes, Queue, RowsRead};
 
 /// Returns the checks that are due now. The others wait for the end of the transaction.
 fn take_due(cx: &mut Context, queue: Queue) -> Result<Queue> {
@@ -148,8 +148,12 @@ fn run_all(cx: &mut Context, checks: &Queue) -> Result<()> {
             CheckKind::Trigger(row) => triggers::fire_after_row(cx, check.constraint, row),
             CheckKind::Child(id) => require_parent(cx, &mut links, check.constraint, *id),
             CheckKind::Parent(removal) => {
-                let link = links.open_removal(cx, check.constraint, removal)?;
-                link.map_or(Ok(()), |link| link.act(cx, removal, queue, &mut unseen))
+                let Some(link) = links.open_removal(cx, check.constraint, removal)? else { return Ok(()) };
+                // A cascade copies only the parent's key, and a child is always within its parent's placement.
+                let of_statement = cx.session.reads.replace_rows(RowsRead::default());
+                let outcome = link.act(cx, removal, queue, &mut unseen);
+                cx.session.reads.replace_rows(of_statement);
+                outcome
             }
         }
     };

@@ -7,7 +7,7 @@ use super::{is_local, readable};
 use crate::access;
 use crate::context::Context;
 use crate::schema::{Schema, Table};
-use crate::state::{COPY_RESTRICTED, Use};
+use crate::state::Use;
 
 impl Table {
     /// The rank of a region's label is the number of its partition.
@@ -76,19 +76,6 @@ fn unreadable(cx: &Context, table: &Table, partition: Partition) -> Error {
         .with_hint(format!("Connect to one of those regions{}.", condition.unwrap_or_default()))
 }
 
-/// Refuses a statement that writes a temporary or new table if it can read restricted rows in these partitions.
-pub(crate) fn require_unrestricted(cx: &mut Context, partitions: Partitions) -> Result<()> {
-    let read = readable(cx, partitions)?;
-    let Some(restricted) = read.iter().find(|it| !is_within(&cx.schema, Partition::MAIN, *it)) else { return Ok(()) };
-    let rule = restriction(&cx.schema, restricted);
-    Err(error!(
-        INSUFFICIENT_PRIVILEGE,
-        "a statement that reads restricted rows cannot write a temporary table, or create one: {rule}"
-    )
-    .with_detail("Such a table is stored in every region.")
-    .with_hint("Use WITH, or create a table with a restricted locality, and fill it with INSERT ... SELECT."))
-}
-
 /// The refusal to move rows out of a partition that the statement may not read.
 pub(super) fn immovable(schema: &Schema, table: &Table, partition: Partition) -> Error {
     let outside =
@@ -98,19 +85,4 @@ pub(super) fn immovable(schema: &Schema, table: &Table, partition: Partition) ->
     let rule = format!("restricted rows can be moved only from within their placement, and {who} is outside it");
     error!(INSUFFICIENT_PRIVILEGE, "cannot change the locality of table \"{}\": {rule}", table.name)
         .with_hint("Connect to a region of the placement, and choose one with ALTER DATABASE ... SET PRIMARY REGION.")
-}
-
-/// Stored code may not put a row where the restricted rows that it has seen may not be.
-pub(crate) fn require_placement(cx: &Context, table: &Table, partition: Partition) -> Result<()> {
-    let code = &cx.session.code;
-    let Some(regions) = cx.schema.regions().filter(|_| !code.may_copy_restricted) else { return Ok(()) };
-    let Some(source) = code.read.iter().find(|it| *it != partition && !regions.is_within(partition, *it)) else {
-        return Ok(());
-    };
-    let (name, rule) = (&table.name, restriction(&cx.schema, source));
-    Err(error!(
-        INSUFFICIENT_PRIVILEGE,
-        "stored code that has seen restricted rows cannot write table \"{name}\": {rule}"
-    )
-    .with_hint(format!("Restrict that table too, or have an admin run ALTER FUNCTION ... SET {COPY_RESTRICTED} = on.")))
 }

@@ -60,6 +60,7 @@ impl Writer {
         let mut writer = Writer::unrouted(cx, schema, table)?;
         let own = |ids: &[ColumnId]| Vec::from_iter(ids.iter().map(|id| table.id_of(&self.table, *id)));
         (writer.named, writer.erases, writer.assigned) = (Some(self.table.oid), self.erases, own(&self.assigned));
+        writer.target = self.target;
         if table.triggers.is_empty() {
             writer.random = Random { inserted: own(&self.random.inserted), updated: own(&self.random.updated) };
         }

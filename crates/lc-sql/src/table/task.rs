@@ -129,6 +129,7 @@ pub(crate) fn run_task(cx: &mut Context, request: &[u8]) -> Result<Vec<u8>> {
         cx.session.settings = cx.session.settings.with(name, Some(value), false)?;
     }
     cx.session.attempt = Default::default();
+    cx.session.reads.begin_statement();
     cx.schema = cx.session.schemas.latest(cx.txn)?;
     let outcome = match task {
         Task::Rows { table, work } => build::perform(cx, &table, partition, &work, true).map(|it| vec![it.into()]),

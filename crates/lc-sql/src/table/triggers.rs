@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{Event, Timing, TriggerMode};
-use lc_sql_txn::Partition;
+use lc_sql_txn::{Partition, Partitions};
 use lc_sql_types::{Result, Value, identical};
 
 use super::{Writer, locked_schema, rules};
@@ -94,7 +94,9 @@ impl Writer {
                 continue;
             }
             let stored = old.into_iter().chain(new.as_deref()).filter(|_| timing == Timing::Before);
-            let partitions = stored.filter_map(|row| table.partition_of_row(row).ok()).collect();
+            let own: Partitions = stored.filter_map(|row| table.partition_of_row(row).ok()).collect();
+            // The row is not stored yet, so it may have the values of any row that the statement has read.
+            let partitions = own | cx.session.reads.rows().besides(self.target.filter(|_| timing == Timing::Before));
             let firing = Firing { table, trigger, event, old, new: new.as_deref(), partitions, statement: None };
             let Value::Record(returned) = cx.fire(&firing)? else { return Ok(false) };
             let places = new.iter_mut().flat_map(|row| row.iter_mut().zip(&table.columns)).filter(|it| !it.1.hidden);

@@ -10,6 +10,7 @@ use lc_sql_txn::{
 use lc_sql_types::{Result, Value, bail, encode_row, error, identical};
 
 use super::bulk::Bulk;
+use super::copies::require_placement;
 use super::exclusion::{self, Exclusion};
 use super::foreign_key::Links;
 use super::key::EntryKey;
@@ -25,7 +26,7 @@ use crate::access;
 use crate::context::Context;
 use crate::expr::Router;
 use crate::schema::{ColumnId, Index, IndexPhase, Oid, Schema, Table};
-use crate::state::{Attempt, Check, CheckKind, Queue, Removal, Use};
+use crate::state::{Attempt, Check, CheckKind, Queue, Removal, Target, Use};
 
 /// The columns that a statement sets to a new result of `gen_random_uuid()` in every row.
 #[derive(Clone, Default)]
@@ -53,6 +54,8 @@ pub(crate) struct Writer {
     pub(super) queue: Queue,
     pub(super) bulk: Bulk,
     pub random: Random,
+    /// Set if the statement notes the rows that it reads in order to change them as those of a target.
+    pub target: Option<Target>,
     /// Whether restores must leave out the rows that it deletes.
     pub erases: bool,
     /// Its updates may not move a row to another leaf.
@@ -104,6 +107,7 @@ impl Writer {
             queue: Queue::default(),
             bulk: Bulk::No,
             random: Random::default(),
+            target: None,
             erases: false,
             is_upsert: false,
             router: None,
@@ -124,7 +128,7 @@ impl Writer {
 
     /// A row that comes from another leaf keeps the number in its `former` id, so that `ERASE` finds its old versions.
     pub(super) fn insert_as(&mut self, cx: &mut Context, row: &mut [Value], former: Option<RowId>) -> Result<RowId> {
-        let partition = self.place(cx, row)?;
+        let partition = self.place(cx, row, former)?;
         let id = partition.row(former.map_or_else(|| cx.txn.next_row_id(), Ok)?);
         let row_bytes = encode(&self.table, row, &mut self.encoded).len();
         self.make_space(cx, row_bytes)?;
@@ -174,7 +178,7 @@ impl Writer {
         if let Some(router) = self.routing() {
             return self.update_routed(cx, &router, (old_id, old), new);
         }
-        let (from, to, mut id) = (Partition::of_row(old_id), self.place(cx, new)?, old_id);
+        let (from, to, mut id) = (Partition::of_row(old_id), self.place(cx, new, Some(old_id))?, old_id);
         self.enter(cx, from)?;
         // The caller knows no generated values, and an upsert locks its row before it has any new values.
         if update_mode(&self.table, old, new) == LockMode::FOR_UPDATE {
@@ -232,6 +236,7 @@ impl Writer {
         self.enter(cx, partition)?;
         self.table.note_lost_key(cx.txn, (row_storage(&self.table, id), id), old, None)?;
         if self.erases && moved.is_none() {
+            cx.session.has_erased = true;
             let names = erasure::names(&self.schema, &self.table, id, old);
             names.iter().try_for_each(|name| cx.txn.put(StorageId::ERASED.in_partition(partition), name, &[]))?;
         }
@@ -260,15 +265,15 @@ impl Writer {
         self.table.skips_foreign_keys || cx.session.settings.is_replica
     }
 
-    /// Completes a new row, and locks the table in the row's partition.
-    fn place(&mut self, cx: &mut Context, row: &mut [Value]) -> Result<Partition> {
+    /// Completes a new row, and locks the table in the row's partition. `former` is the row's previous version.
+    fn place(&mut self, cx: &mut Context, row: &mut [Value], former: Option<RowId>) -> Result<Partition> {
         self.rules.complete(cx, &self.table, row)?;
         self.router.iter().try_for_each(|router| router.check(cx, row))?;
         let partition = self.table.partition_of_row(row)?;
-        if cx.session.code.is_running() {
-            super::require_placement(cx, &self.table, partition)?;
-        }
-        self.enter(cx, partition).map(|()| partition)
+        let own = former.map_or(Partitions::NONE, |id| Partition::of_row(id).into());
+        require_placement(cx, &self.table, partition, cx.session.reads.rows().besides(self.target) | own)?;
+        self.enter(cx, partition)?;
+        Ok(partition)
     }
 
     fn enter(&mut self, cx: &mut Context, partition: Partition) -> Result<()> {
@@ -302,7 +307,7 @@ impl Writer {
         if let Some(router) = self.routing() {
             return self.find_routed_conflict(cx, &router, row, (arbiters, snapshot, for_update));
         }
-        let partition = self.place(cx, row)?;
+        let partition = self.place(cx, row, None)?;
         for (at, index) in self.table.indexes.iter().enumerate().filter(|(at, index)| arbiters.include(*at, index)) {
             if index.deferrable {
                 let message =

@@ -53,7 +53,8 @@ pub(super) fn resolve(
 
 fn value(cx: &mut Context, parent: &Table, key: &IndexKey, expr: &Expr) -> Result<Value> {
     let typmod = key.column().map_or(-1, |id| parent.column(id).typmod);
-    RowExpr::bind(cx, expr, None, Clause::Default, Some((key.ty, typmod)))?.eval(cx, &[])
+    let bound = RowExpr::bind(cx, expr, None, Clause::Default, Some((key.ty, typmod)))?;
+    crate::ddl::column::evaluate(cx, &bound)
 }
 
 fn edges(cx: &mut Context, parent: &Table, keys: &[IndexKey], exprs: &[Expr]) -> Result<Vec<Edge>> {

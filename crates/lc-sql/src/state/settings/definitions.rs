@@ -117,6 +117,7 @@ definitions! {
     "lc_monetary" Only(&["POSIX", "C.UTF-8"]), "C", "Formats do not depend on a locale.";
     "lc_numeric" Only(&["POSIX", "C.UTF-8"]), "C", "Formats do not depend on a locale.";
     "lc_time" Only(&["POSIX", "C.UTF-8"]), "C", "Formats do not depend on a locale.";
+    "lightcone.copy_restricted" Bool, "off", "Lets statements copy restricted rows into a wider placement.";
     "lightcone.gateway_region" Fixed, "", "The region to which the client has connected.";
     "lightcone.read" Choice(&["strong", "session"]), "strong", "With session, the client's node serves reads.";
     "lightcone.stay" Bool, "off", "Refuses the statements that need a primary in another region.";

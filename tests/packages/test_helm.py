@@ -175,6 +175,20 @@ def test_an_upgrade_adds_the_port_of_shards_and_never_removes_the_links(shell: S
         assert ports_of(shell, "db-peers") == {"7379/UDP", "7379/TCP", "8379/TCP"}
 
 
+def test_nothing_is_public_by_default_and_the_http_port_never(shell: Shell) -> None:
+    upgrade = "helm upgrade --install db lightcone-*.tgz --reset-values --set region=eu,host=db.example.org"
+    must(shell, upgrade)
+    assert [spec_of(shell, f"service/{name}")["type"] for name in ("db", "db-peers")] == ["ClusterIP"] * 2
+    for values, ports in [
+        ("--set peerService.type=LoadBalancer", {"7379/UDP"}),
+        ("--set 'peerService.loadBalancerSourceRanges={192.0.2.0/24}'", {"7379/UDP", "8379/TCP"}),
+        # The links of an existing node depend on its load balancer.
+        ("", {"7379/UDP"}),
+    ]:
+        must(shell, f"{upgrade} {values}")
+        assert (spec_of(shell, "service/db-peers")["type"], ports_of(shell, "db-peers")) == ("LoadBalancer", ports)
+
+
 def test_a_spare_with_a_bucket_gets_its_port_and_its_settings(shell: Shell) -> None:
     install = "helm install db lightcone-*.tgz --set region=eu,host=db.example.org,shards.spare=true"
     assert "requires join" in shell(install).stderr

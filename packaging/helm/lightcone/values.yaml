@@ -67,11 +67,13 @@ resources:
   requests: { cpu: "1", memory: 2Gi }
   limits: { memory: 2Gi }
 
-# The service for other nodes: links over UDP, and joins over HTTPS. Make it internal with your cloud's annotation.
+# The service for other nodes: links over UDP, and joins over HTTPS. By default only this Kubernetes cluster reaches it.
 peerService:
-  type: LoadBalancer
-  annotations: {}
+  # The addresses of the other regions, such as [10.0.0.0/8]. With them, the service is a load balancer for these addresses.
   loadBalancerSourceRanges: []
+  # LoadBalancer or NodePort without such addresses publishes the links, which need certificates, but not the HTTP port.
+  type: ""
+  annotations: {}
   # Set the next three at installation. docs/start/containers.md has the values for AWS and Google Cloud.
   loadBalancerClass: ""
   loadBalancerIP: ""

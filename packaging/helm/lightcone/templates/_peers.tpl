@@ -1,3 +1,18 @@
+{{/* The type of the services for other nodes. An upgrade keeps a load balancer, because the links depend on its address. */}}
+{{- define "lightcone.peerType" -}}
+{{- $live := lookup "v1" "Service" .Release.Namespace (printf "%s-peers" .Release.Name) }}
+{{- $service := .Values.peerService }}
+{{- $hasOptions := or $service.loadBalancerSourceRanges $service.loadBalancerClass $service.loadBalancerIP }}
+{{- $isBalancer := or $hasOptions (eq (dig "spec" "type" "" $live) "LoadBalancer") }}
+{{- $service.type | default (ternary "LoadBalancer" "ClusterIP" (not (not $isBalancer))) }}
+{{- end }}
+
+{{/* Not empty if that service has the HTTP port. The port accepts passwords, so it is never open to every address. */}}
+{{- define "lightcone.peersHaveHttp" -}}
+{{- $type := include "lightcone.peerType" . }}
+{{- if or (eq $type "ClusterIP") (and (eq $type "LoadBalancer") .Values.peerService.loadBalancerSourceRanges) }}true{{ end }}
+{{- end }}
+
 {{/* A service for the other nodes, up to its list of ports. Takes the root context and the end of the name. */}}
 {{- define "lightcone.peerService" -}}
 {{- $suffix := last . -}}
@@ -9,7 +24,7 @@ metadata:
   labels: {{- include "lightcone.labels" . | nindent 4 }}
   annotations: {{- toYaml .Values.peerService.annotations | nindent 4 }}
 spec:
-  type: {{ .Values.peerService.type }}
+  type: {{ include "lightcone.peerType" . }}
   # A node that is catching up needs its links before it is ready.
   publishNotReadyAddresses: true
   {{- range $name, $value := pick .Values.peerService "loadBalancerClass" "loadBalancerIP" "loadBalancerSourceRanges" }}
@@ -36,7 +51,7 @@ the port once it has it, and an upgrade that cannot add it fails.
 {{- range dig "metadata" "managedFields" list $live }}{{ $isServerSide = or $isServerSide (eq .operation "Apply") }}{{ end }}
 {{- $port := dict "name" "shards" "port" .Values.ports.link "targetPort" .Values.ports.link "protocol" "TCP" }}
 {{- if and .Values.shards.enabled $ports.link (not $ports.shards) (not $isServerSide) }}
-{{- $patch := dict "op" "add" "path" "/spec/ports/2" "value" $port | list | toJson }}
+{{- $patch := dict "op" "add" "path" "/spec/ports/-" "value" $port | list | toJson }}
 {{- $command := printf "kubectl patch service %s -n %s --type=json -p '%s'" $name .Release.Namespace $patch }}
 {{- fail (printf "Helm cannot add the TCP port for shards to this service. Run this command, and repeat the upgrade: %s" $command) }}
 {{- end }}

@@ -18,7 +18,11 @@ spec:
     {{- if not .Values.peerService.separateUdp }}
     - { name: link, port: {{ .Values.ports.link }}, targetPort: link, protocol: UDP }
     {{- end }}
+    {{- if include "lightcone.peersHaveHttp" . }}
     - { name: https, port: {{ .Values.ports.http }}, targetPort: https }
+    {{- else if .Values.peerService.separateUdp }}
+    {{- fail "peerService.separateUdp needs peerService.loadBalancerSourceRanges" }}
+    {{- end }}
     {{- with include "lightcone.shardPort" . }}
     - {{ . }}
     {{- end }}

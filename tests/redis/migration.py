@@ -183,6 +183,10 @@ class Following:
                 return line
         raise AssertionError(f"the import ended: {line}")
 
+    def wait_for(self, condition: Callable[[dict[str, Any]], bool]) -> dict[str, Any]:
+        """The next line of progress that meets a condition."""
+        return next(line for line in map(json.loads, self.process.stdout) if condition(line))
+
     def result(self, status: int) -> dict[str, Any]:
         last = self.process.stdout.readlines()[-1]
         assert self.process.wait() == status, last

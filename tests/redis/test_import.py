@@ -447,8 +447,10 @@ def test_an_import_warns_if_its_record_would_need_a_primary(start_redis: Start, 
     source = start_redis()
     client(source).rpush("l", "a")
     command = ("import", "--from", url(source), "--to", url(cluster.resp_port("us-east")))
+    assert transfer(*command)["warnings"] == [], "a primary orders the writes of all attempts"
+    cluster.create_table("carts", "--writers", "any")
     assert "writers=any" in transfer(*command)["warnings"][0]
-    cluster.create_table("lightcone")
+    cluster.create_table("lightcone", "--writers", "any")
     assert not any("not recorded" in warning for warning in transfer(*command)["warnings"])
 
 

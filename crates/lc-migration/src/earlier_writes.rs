@@ -1,8 +1,9 @@
-//! Waits for writes that an earlier attempt has sent through another node. If they arrived after the copy, they would
-//! merge with it, and so count twice. Each attempt records its node in the cluster, for the attempts after it.
+//! Waits for writes that an earlier attempt has sent to an active-active table through another node. If they arrived after
+//! the copy, they would merge with it, and so count twice. Each attempt records its node in the cluster, for the attempts after it.
 
 use std::collections::BTreeSet;
 use std::io;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use super::connection::Connection;
@@ -36,6 +37,10 @@ impl Peer {
 impl Import {
     /// Runs the writes of this attempt after those of earlier attempts, and keeps its record meanwhile.
     pub(super) async fn as_attempt(&self, writes: impl Future<Output = io::Result<()>>) -> io::Result<()> {
+        // A primary orders all writes of its table, whichever node they came through.
+        if !self.has_active_active_table.load(Ordering::Relaxed) {
+            return writes.await;
+        }
         let (mut node, id) = (Connection::to(&self.target), self.id());
         self.report.counts().sources[0].phase = Phase::Waiting;
         self.await_earlier_writes(&mut node).await?;

@@ -62,6 +62,12 @@ impl Expiries {
         write.keys.iter().map(|key| deadline(self.get(key))).min().unwrap_or(NEVER)
     }
 
+    /// Whether each of a write's keys, or one of its fields, is due to expire by now.
+    pub(super) fn may_have_expired(&self, write: &Write, now_ms: u64) -> bool {
+        let due_ms = now_ms + SOURCE_CLOCK_ERROR_MS;
+        write.keys.iter().map(|key| self.get(key)).all(|times| times.key_ms.min(times.field_ms) <= due_ms)
+    }
+
     /// Records the effect of a write that is sent.
     pub(super) fn replayed(&mut self, write: &Write) {
         let Some(key) = write.keys.first() else { return };
@@ -83,6 +89,8 @@ impl Expiries {
     }
 }
 
+/// If the source's clock were further ahead, its expiries would pass for writes, and the cut-over would not end.
+const SOURCE_CLOCK_ERROR_MS: u64 = 60_000;
 const NEVER: u64 = u64::MAX;
 const LASTING: Times = Times { key_ms: NEVER, field_ms: NEVER };
 

@@ -23,7 +23,7 @@ pub(super) struct Follower<'a> {
     pub written: Option<BTreeSet<Key>>,
     /// Set from the copy of a snapshot to the end of its verification.
     pub read_back: Option<ReadBack>,
-    /// The number of writes other than deletions, which a source also makes by itself when keys expire.
+    /// The number of writes to the imported keys, without the deletions of expired keys and fields.
     pub client_writes: u64,
     pub position: Position,
     number: usize,
@@ -119,7 +119,6 @@ impl<'a> Follower<'a> {
             if !is_known {
                 write.keys = self.keys_by_source(&write).await?;
             }
-            self.client_writes += u64::from(!matches!(&write.words[0][..], b"del" | b"unlink" | b"hdel"));
             if !write.keys.iter().any(|key| self.import.selects(key)) {
                 continue;
             }
@@ -136,12 +135,24 @@ impl<'a> Follower<'a> {
             let is_allowed = is_known && offset > self.uncertain_to && write.keys.iter().all(is_usual);
             let deadline_ms = self.import.expiries.lock().deadline_ms(&write);
             let has_time = self.import.target.now_ms() + CLOCK_ERROR_MS + SEND_TIME_MS < deadline_ms;
-            if self.diverged.admits(&write, is_allowed && has_time) {
+            let is_sent = self.diverged.admits(&write, is_allowed && has_time);
+            self.count_if_by_client(&write, is_sent);
+            if is_sent {
                 self.import.expiries.lock().replayed(&write);
                 writes.push((write, deadline_ms));
             }
         }
         Ok(writes)
+    }
+
+    /// A source deletes expired keys by itself. The expiry of a key is no longer known once a copy has found it gone, and
+    /// its deletion is not sent then.
+    fn count_if_by_client(&mut self, write: &Write, is_sent: bool) {
+        let has_expired = || self.import.expiries.lock().may_have_expired(write, self.import.target.now_ms());
+        if !write.is_any("del unlink hdel") || is_sent && !has_expired() {
+            self.client_writes += 1;
+            self.import.cut_over.lock().note_write(self.number, self.import.report.elapsed());
+        }
     }
 
     /// Handles a command that is no write of keys. False for any other.

@@ -2,13 +2,13 @@
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use futures_util::future::try_join_all;
 use parking_lot::Mutex;
 
 use super::checkpoint::Checkpoints;
 use super::connection::{Connection, Scan, Server};
+use super::cut_over::{CutOver, WATCH_EVERY, still_active};
 use super::databases::Databases;
 use super::expiry::Expiries;
 use super::follower::Follower;
@@ -28,7 +28,10 @@ pub(super) struct Import {
     pub report: Report,
     pub checkpoints: Checkpoints,
     pub expiries: Mutex<Expiries>,
+    pub cut_over: Mutex<CutOver>,
     is_cutting_over: AtomicBool,
+    /// Whether some table of Lightcone has no primary, so that writes through different nodes are merged.
+    pub has_active_active_table: AtomicBool,
 }
 
 impl TransferOptions {
@@ -65,13 +68,17 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
         report,
         checkpoints,
         expiries: Mutex::default(),
+        cut_over: Mutex::default(),
         is_cutting_over: AtomicBool::new(false),
+        has_active_active_table: AtomicBool::new(false),
     };
     let stop = (process.stop_signal)()?;
     let work = async {
         let mut node = Lightcone::at(&import.target);
         node.check().await?;
-        import.target.waits_for_majority.store(node.may_discard_writes().await?, Ordering::Relaxed);
+        let tables = node.tables().await?;
+        import.target.waits_for_majority.store(tables.may_discard_writes, Ordering::Relaxed);
+        import.has_active_active_table.store(tables.has_active_active, Ordering::Relaxed);
         match &source {
             Some(source) => import.copy_servers(source).await,
             None => import.copy_file().await,
@@ -79,10 +86,16 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
     };
     let interruption = async {
         stop.await;
+        let next_signal = || (process.stop_signal)().map_err(|error| fatal(error.to_string()));
         let is_ready = import.report.counts().sources.iter().all(|source| source.phase == Phase::Following);
         if is_ready {
             import.is_cutting_over.store(true, Ordering::Relaxed);
-            (process.stop_signal)().map_err(|error| fatal(error.to_string()))?.await;
+            next_signal()?.await;
+        }
+        // The operator may have just stopped the writes that the cut-over was waiting for.
+        if import.report.counts().source_is_active {
+            import.cut_over.lock().is_last_try = true;
+            next_signal()?.await;
         }
         Err(fatal("interrupted before the import was complete; run the same command again"))
     };
@@ -107,6 +120,12 @@ struct Progress {
 impl Import {
     pub(super) fn selects(&self, key: &Key) -> bool {
         self.target.databases.selects(key.database) && self.options.transfer.selects(&key.name)
+    }
+
+    /// Whether no option leaves keys out.
+    pub(super) fn selects_all(&self) -> bool {
+        let ImportOptions { databases, transfer, .. } = &self.options;
+        databases.is_empty() && transfer.patterns.is_empty() && transfer.exclude.is_empty()
     }
 
     /// Why Lightcone cannot have this key.
@@ -136,6 +155,17 @@ impl Import {
         self.options.follow && !self.is_cutting_over.load(Ordering::Relaxed)
     }
 
+    /// Whether the cut-over waits for the source's writes to stop, instead of failing.
+    pub(super) fn is_patient(&self) -> bool {
+        self.options.follow && !self.cut_over.lock().is_last_try
+    }
+
+    /// Reports a write during the cut-over. `is_patient` is from before the write.
+    pub(super) fn note_late_write(&self, is_patient: bool) -> io::Result<()> {
+        self.report.counts().source_is_active = true;
+        if is_patient { Ok(()) } else { Err(still_active()) }
+    }
+
     async fn copy_file(&self) -> io::Result<()> {
         let (from, spool, now_ms) = (self.options.from.clone(), self.options.spool_directory(), self.target.now_ms());
         let read = move || append_only::to_snapshot(&files::open(&from, &spool)?, &spool, now_ms);
@@ -160,8 +190,10 @@ impl Import {
             return Err(server.failure(&format_args!("--database {highest}: {error}; nothing was imported")));
         }
         self.report.counts().sources = vec![SourceState::default(); masters.len()];
+        self.cut_over.lock().set_source_count(masters.len());
         let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
         self.as_attempt(async { try_join_all(each).await.map(drop) }).await?;
+        self.report.counts().source_is_active = false;
         let extra = self.report.counts().extra;
         if extra > 0 && self.options.state.is_none() {
             self.report.warn(format!(
@@ -189,6 +221,7 @@ impl Import {
                 outcome => return outcome,
             };
             self.report.counts().sources[number].lag_bytes = None;
+            self.cut_over.lock().watch_from(number, self.report.elapsed());
             if std::mem::take(&mut progress.has_started) {
                 (retries, progress.is_repeated) = (server.retries(), true);
             }
@@ -263,14 +296,27 @@ impl Import {
             follower.idle().await?;
             follower.catch_up().await?;
         }
-        follower.catch_up().await?;
-        let writes = follower.client_writes;
-        tokio::time::sleep(QUIET_TIME).await;
-        follower.catch_up().await?;
-        self.report.counts().source_is_active |= follower.client_writes > writes;
+        self.await_quiet(number, &mut follower).await?;
         follower.save()
     }
-}
 
-/// A source that executes a write this long after the cut-over still has clients.
-const QUIET_TIME: Duration = Duration::from_millis(200);
+    /// Follows a master until all masters have stopped taking writes.
+    async fn await_quiet(&self, number: usize, follower: &mut Follower<'_>) -> io::Result<()> {
+        let mut is_patient = self.is_patient();
+        follower.catch_up().await?;
+        self.cut_over.lock().watch_from(number, self.report.elapsed());
+        loop {
+            tokio::time::sleep(WATCH_EVERY).await;
+            let (writes, asked_at) = (follower.client_writes, self.report.elapsed());
+            let was_patient = std::mem::replace(&mut is_patient, self.is_patient());
+            follower.catch_up().await?;
+            if follower.client_writes > writes {
+                self.note_late_write(was_patient)?;
+            }
+            let mut cut_over = self.cut_over.lock();
+            if cut_over.is_quiet(number, asked_at) && cut_over.is_complete() {
+                return Ok(());
+            }
+        }
+    }
+}

@@ -10,6 +10,7 @@
 mod append_only;
 mod checkpoint;
 mod connection;
+mod cut_over;
 mod databases;
 mod earlier_writes;
 mod expiry;

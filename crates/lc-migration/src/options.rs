@@ -34,7 +34,7 @@ pub struct ImportOptions {
     /// For PostgreSQL: remove the replication slots and publications of all stopped imports from the source database.
     #[arg(long)]
     pub abandon: bool,
-    /// Keep applying the source's writes until Ctrl-C or SIGTERM, which completes the cut-over.
+    /// Keep applying the source's writes. After Ctrl-C or SIGTERM, the import ends as soon as those writes have stopped.
     #[arg(long)]
     pub follow: bool,
     /// Scan a running source and follow its keyspace notifications, without trying replication first.

@@ -55,7 +55,7 @@ pub(super) struct Counts {
     pub snapshots: u64,
     /// Scans of a source that is not replicated.
     pub scans: u64,
-    /// Whether the source took writes after the cut-over.
+    /// Whether the source has taken writes during the cut-over, which has therefore not ended.
     pub source_is_active: bool,
     #[serde(skip)]
     pub sources: Vec<SourceState>,
@@ -168,7 +168,7 @@ impl Report {
         let lag_ms = sources().map(|it| it.complete_at).min().flatten().map(|at| (now - at).as_millis() as u64);
         let (done, all) = sources().fold((0, 0), |(done, all), it| (done + it.snapshot.0, all + it.snapshot.1));
         let is_current = lag_bytes.is_some() && lag_ms.is_some_and(|ms| ms <= READY_LAG_MS_MAX);
-        let is_ready = phase == Phase::Following && failed == 0 && is_current;
+        let is_ready = phase == Phase::Following && failed == 0 && is_current && !counts.source_is_active;
         if self.is_json {
             let line = json!({ "phase": phase, "counts": &*counts, "failed": failed, "lag_bytes": lag_bytes,
                 "lag_ms": lag_ms, "snapshot_bytes": all, "snapshot_bytes_copied": done, "ready": is_ready });
@@ -179,6 +179,9 @@ impl Report {
             scans => format!("{} changed keys, scan {scans}", counts.recopied + counts.repaired),
         };
         let work = match phase {
+            Phase::Following if counts.source_is_active => {
+                format!("following, the cut-over waits until the source takes no more writes: {changes}")
+            }
             Phase::Waiting => "waiting for the writes of other nodes".to_owned(),
             Phase::Reading if all == 0 => "reading the source".to_owned(),
             Phase::Reading => format!("reading the snapshot: {:.1} MB", all as f64 / 1e6),
@@ -229,9 +232,6 @@ impl Counts {
             (self.extra, "keys exist only in Lightcone; --delete-extra deletes them"),
         ];
         lines.extend(notes.into_iter().filter(|(count, _)| *count > 0).map(|(count, what)| format!("{count} {what}")));
-        if self.source_is_active {
-            lines.push("warning: the source still takes writes, and Lightcone does not get them".to_owned());
-        }
         lines.join("\n")
     }
 }

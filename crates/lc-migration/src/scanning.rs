@@ -3,6 +3,7 @@
 //! Notifications only keep the copy recent. The result is right because the last scan compares every key.
 
 mod copier;
+mod finish;
 mod imported;
 mod notifications;
 mod signs;
@@ -22,7 +23,7 @@ use super::import::Import;
 use super::report::Phase;
 use super::source::Redis;
 use super::verification::EXTRA;
-use super::{BATCH_BYTES, BATCH_LENGTH, CONNECTIONS, Key, spool};
+use super::{BATCH_BYTES, BATCH_LENGTH, CONNECTIONS, Key, fatal, spool};
 
 struct Scanner<'a> {
     import: &'a Import,
@@ -103,45 +104,17 @@ impl Scanner<'_> {
                 }
                 (checked_at, earlier, earlier_writes) = (asked_at, signs, writes);
             }
+            let imported_writes = self.notifications.imported_writes();
             self.copy_changed().await?;
+            if self.notifications.imported_writes() > imported_writes {
+                self.import.cut_over.lock().note_write(self.number, report.elapsed());
+            }
             let state = &mut report.counts().sources[self.number];
             state.lag_bytes = Some(self.notifications.backlog().1 as u64);
             // Notifications of some writes say nothing about the others.
             state.complete_at = (subscription.is_ok() && self.signs.has_all_events()).then_some(asked_at);
         }
         Ok(None)
-    }
-
-    /// Scans until the source is known to have taken no write during the last scan, or to be still in use.
-    async fn cut_over(&mut self) -> io::Result<()> {
-        let (report, mut doubtful_scans) = (&self.import.report, 0);
-        let differences = || {
-            let counts = report.counts();
-            counts.repaired + counts.deleted
-        };
-        loop {
-            let known_differences = differences();
-            self.scan(Work::Compare, Phase::Verifying).await?;
-            let is_notified = self.notifications.catch_up().await.is_ok();
-            self.copy_changed().await?;
-            let signs = self.read_signs().await?;
-            if let Some(why) = signs.reset_since(&self.signs) {
-                self.warn(&format!("{why}; scanning it again"));
-                continue;
-            }
-            let is_active = signs.has_changes_since(&self.signs) || self.notifications.writes() > 0;
-            let is_certain = is_notified && self.signs.has_all_events() && signs.has_all_events()
-                || signs.counts_all_since(&self.signs).unwrap_or(differences() == known_differences);
-            doubtful_scans += 1;
-            if is_active || is_certain {
-                report.counts().source_is_active |= is_active;
-                return Ok(());
-            } else if doubtful_scans == DOUBTFUL_SCANS_MAX {
-                report.counts().source_is_active = true;
-                return Err(io::Error::other("the source may still take writes; stop them, and run the import again"));
-            }
-            self.warn("the statistics of the source do not show whether it still takes writes; scanning it again");
-        }
     }
 
     /// Replaces the subscription before a scan, so that the scan or a notification covers each write.
@@ -184,7 +157,7 @@ impl Scanner<'_> {
             }
             if keys.len() >= ROUND_LENGTH {
                 self.round(std::mem::take(&mut keys), work).await?;
-                self.round(self.notifications.take(ROUND_LENGTH), Work::Update).await?;
+                self.copy_oldest_changed().await?;
             }
             if phase == Phase::Following && !import.is_following() {
                 return Ok(());
@@ -198,9 +171,14 @@ impl Scanner<'_> {
     /// Copies the keys that are waiting now.
     async fn copy_changed(&mut self) -> io::Result<()> {
         for _ in 0..self.notifications.backlog().0.div_ceil(ROUND_LENGTH) {
-            self.round(self.notifications.take(ROUND_LENGTH), Work::Update).await?;
+            self.copy_oldest_changed().await?;
         }
         Ok(())
+    }
+
+    async fn copy_oldest_changed(&mut self) -> io::Result<()> {
+        let keys = self.notifications.take(ROUND_LENGTH, |key| self.import.selects(key));
+        self.round(keys, Work::Update).await
     }
 
     /// Divides keys among the copiers. A round has each key once, so an older value never overwrites a newer one.
@@ -229,7 +207,12 @@ impl Scanner<'_> {
         let libraries: BTreeMap<_, _> = match self.source.connection.named_libraries().await {
             Ok(libraries) => libraries.into_iter().collect(),
             Err(error) => {
-                report.warn(format!("function libraries are not imported ({error})"));
+                let fields = self.source.connection.info("memory").await?;
+                if fields.iter().any(|(name, count)| name == "number_of_libraries" && count != "0") {
+                    let remedy = "give the source's user +function|list";
+                    return Err(fatal(format!("the function libraries cannot be imported ({error}); {remedy}")));
+                }
+                report.warn(format!("function libraries are not imported, if the source has any ({error})"));
                 return Ok(());
             }
         };
@@ -268,7 +251,7 @@ impl Scanner<'_> {
                 self.settle_extra(std::mem::take(&mut extra)).await?;
                 bytes = 0;
             }
-            self.round(self.notifications.take(ROUND_LENGTH), Work::Update).await?;
+            self.copy_oldest_changed().await?;
         }
         if extra.is_empty() { Ok(()) } else { self.settle_extra(extra).await }
     }
@@ -297,8 +280,6 @@ impl Scanner<'_> {
 
 const HIDDEN_SETTING: &str = "the lag is unknown, because CONFIG GET does not show notify-keyspace-events; \
     unless that is EA, keys can be stale until the cut-over";
-/// A source without writes saves at most twice, and then no scan finds a difference.
-const DOUBTFUL_SCANS_MAX: u32 = 3;
 const ROUND_LENGTH: usize = 4 * CONNECTIONS * BATCH_LENGTH;
 /// Also the shortest pause between two scans of a source without notifications.
 const CHECK_EVERY: Duration = Duration::from_secs(3);

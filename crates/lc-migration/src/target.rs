@@ -86,6 +86,14 @@ impl Content {
 /// How a written key differs when it is read back, or why the node has refused it.
 pub(super) type Written = Result<Option<String>, String>;
 
+/// What an import needs to know of a node's tables.
+pub(super) struct Tables {
+    /// Whether a failover can discard acknowledged writes of some table.
+    pub may_discard_writes: bool,
+    /// Whether some table has no primary.
+    pub has_active_active: bool,
+}
+
 /// The Redis listener of a node.
 pub(super) struct Lightcone {
     pub connection: Connection,
@@ -107,13 +115,16 @@ impl Lightcone {
         }
     }
 
-    /// Whether a failover can discard acknowledged writes of some table.
-    pub(super) async fn may_discard_writes(&mut self) -> io::Result<bool> {
-        let may_discard = |table: &str| {
-            let has = |wanted: &str| table.split(',').any(|field| field == wanted);
-            has("primary=1") && !["ack=majority", "ack=all", "ack=leases", "ack=in-sync"].into_iter().any(has)
-        };
-        Ok(self.connection.info("tables").await?.iter().any(|(_, table)| may_discard(table)))
+    /// Reads the dials of all tables.
+    pub(super) async fn tables(&mut self) -> io::Result<Tables> {
+        let tables = self.connection.info("tables").await?;
+        let has = |table: &str, wanted: &str| table.split(',').any(|field| field == wanted);
+        let is_safe =
+            |table: &str| ["ack=majority", "ack=all", "ack=leases", "ack=in-sync"].iter().any(|it| has(table, it));
+        Ok(Tables {
+            may_discard_writes: tables.iter().any(|(_, table)| has(table, "primary=1") && !is_safe(table)),
+            has_active_active: tables.iter().any(|(_, table)| has(table, "primary=0")),
+        })
     }
 
     /// Returns each key with the reason why it was refused, if it was. No part of a refused value stays.

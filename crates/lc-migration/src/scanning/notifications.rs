@@ -1,6 +1,6 @@
 //! Collects the keys that a source's keyspace notifications name. A task of its own receives them.
 
-use std::collections::{HashSet, VecDeque};
+use std::collections::{HashMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
@@ -31,9 +31,11 @@ pub(super) enum End {
 struct State {
     /// The changed keys, oldest first, each once.
     queue: VecDeque<Key>,
-    queued: HashSet<Key>,
+    /// For each of them, whether a client has changed it.
+    queued: HashMap<Key, bool>,
     bytes: usize,
     writes: u64,
+    imported_writes: u64,
     pings: u64,
     pongs: u64,
     end: Option<End>,
@@ -75,12 +77,17 @@ impl Notifications {
         self.state.lock().writes
     }
 
+    /// The number of taken keys that clients have changed, and that are imported.
+    pub(super) fn imported_writes(&self) -> u64 {
+        self.state.lock().imported_writes
+    }
+
     /// The oldest changed keys. They must be read afterwards.
-    pub(super) fn take(&self, count_max: usize) -> Vec<Key> {
-        let State { queue, queued, bytes, .. } = &mut *self.state.lock();
+    pub(super) fn take(&self, count_max: usize, is_imported: impl Fn(&Key) -> bool) -> Vec<Key> {
+        let State { queue, queued, bytes, imported_writes, .. } = &mut *self.state.lock();
         let keys: Vec<Key> = queue.drain(..count_max.min(queue.len())).collect();
         for key in &keys {
-            queued.remove(key);
+            *imported_writes += u64::from(queued.remove(key) == Some(true) && is_imported(key));
             *bytes -= cost(key);
         }
         keys
@@ -131,8 +138,12 @@ impl State {
                 // The import's own reads cause misses.
                 let event = parse(channel.text(), message.text()).filter(|(_, event)| *event != b"keymiss");
                 let Some((key, event)) = event else { return Ok(()) };
-                self.writes += u64::from(!matches!(event, b"expired" | b"hexpired" | b"evicted"));
-                if self.queued.insert(key.clone()) {
+                let is_by_client = !matches!(event, b"expired" | b"hexpired" | b"evicted");
+                self.writes += u64::from(is_by_client);
+                if let Some(was_by_client) = self.queued.get_mut(&key) {
+                    *was_by_client |= is_by_client;
+                } else {
+                    self.queued.insert(key.clone(), is_by_client);
                     self.bytes += cost(&key);
                     self.queue.push_back(key);
                 }

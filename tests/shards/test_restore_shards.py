@@ -332,7 +332,7 @@ def test_a_one_time_backup_needs_the_latest_transactions_but_not_every_region(no
     [first, *_], upper = two_shards(nodes, tmp_path / "archive", EU, AP)
     first.cli("table", "create", "bank", "--writers", f"consensus({EU})")
     wait_until(lambda: first.redis.mset(dict.fromkeys(ACCOUNTS, 0)), "the table takes writes")
-    command = ("backup", "--region", US, "--to", backup := tmp_path / "backup", "--at", first.url)
+    command = ("backup", "--region", US, "--to", backup := tmp_path / "backup", "--allow-stale", "--at", first.url)
     upper[2].stop(is_crash=True)
     wait_until(lambda: lightcone(*command).returncode == 0, "the backup is taken")
     freeze(upper[1].process.pid)

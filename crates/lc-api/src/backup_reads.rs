@@ -20,6 +20,9 @@ pub struct NewBackup {
     /// transactions, and is refused if the slots differ.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub slots: Option<String>,
+    /// Begin even if the node cannot catch up with the other regions. Otherwise the request then fails.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub allow_stale: bool,
 }
 
 /// A backup that has begun.
@@ -39,6 +42,9 @@ pub struct Backup {
     pub kind: String,
     /// Why the backup is full although an incremental backup was requested.
     pub why_full: Option<String>,
+    /// With `allow_stale`: how far the node is behind, if the backup may lack acknowledged writes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale: Option<String>,
     /// The records before the first entry.
     pub begin: Moment,
     /// The version of the placements that determine which records are here.

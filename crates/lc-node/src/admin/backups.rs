@@ -69,15 +69,24 @@ struct State {
 
 impl Node {
     /// Begins a backup: `body` is a `NewBackup`. With `after`, the backup has only the entries above it, if the
-    /// journal still has all of them. If the future is dropped half-way, no backup has begun.
+    /// journal still has all of them. It has every write that was acknowledged before this call, unless `allow_stale` is
+    /// set. If the future is dropped half-way, no backup has begun.
     pub async fn begin_backup(&self, body: &Value) -> Result<Value, Refusal> {
         let after = wanted(body)?;
         let slots =
             serde_json::from_value(body["slots"].clone()).map_err(|_| Refusal::invalid("slots: must be text"))?;
+        let allows_stale = body["allow_stale"] == true;
+        let stale = self.catch_up_for_backup(if allows_stale { STALE_WAIT_MAX } else { CATCH_UP_MAX }).await?;
+        if let Some(stale) = stale.as_ref().filter(|_| !allows_stale) {
+            return Err(Refusal::unavailable(format!(
+                "this node is {stale}, so the backup could lack acknowledged writes; no backup was created. Back up \
+                 another region, or retry once this one has caught up. If the others are lost, pass --allow-stale"
+            )));
+        }
         self.refuse_another_backup()?;
         let unlogged = self.flush_settled().await?;
         let (running, why_full) = self.prepare_backup(after, unlogged, slots)?;
-        let told = self.told(&running, why_full.as_deref());
+        let told = Backup { stale, ..self.told(&running, why_full.as_deref()) };
         *self.backups.running.lock() = Some(Arc::new(running));
         Ok(told.into())
     }
@@ -139,6 +148,25 @@ impl Node {
         if running.as_ref().is_some_and(|running| now.saturating_sub(running.state.lock().asked) > IDLE_MAX) {
             tracing::warn!("aborted a backup because its client stopped reading it");
             *running = None;
+        }
+    }
+
+    /// Waits for the writes that other nodes had acknowledged before this call. After the timeout it returns how far
+    /// this node is behind.
+    async fn catch_up_for_backup(&self, timeout: Duration) -> Result<Option<String>, Refusal> {
+        let (asked, all_keys) = (self.now(), &[] as &[&[u8]]);
+        loop {
+            {
+                let (member, now) = (self.member.read(), self.now());
+                refuse_while_filled(&member)?;
+                let waited = now.saturating_sub(asked);
+                if member.staleness_of_keys(now, all_keys).is_some_and(|age| age <= waited) {
+                    return Ok(None);
+                } else if waited >= timeout {
+                    return Ok(Some(member.stale_sources(now, all_keys, waited)));
+                }
+            }
+            tokio::time::sleep(Duration::from_millis(10)).await;
         }
     }
 
@@ -276,6 +304,7 @@ impl Node {
             node: self.config.node_id,
             kind: if running.rows.is_some() { "full" } else { "increment" }.to_owned(),
             why_full: why_full.map(str::to_owned),
+            stale: None,
             begin: moment(&running.begin),
             placement_version: running.placement_version,
             tables: json!(lc_backup::TableList::of(&self.tables())),
@@ -373,6 +402,10 @@ const PIECE_BYTES: usize = 4 << 20;
 /// A backup with a request within this time is still being taken.
 const BUSY: Duration = Duration::from_secs(60);
 const IDLE_MAX: Duration = Duration::from_secs(120);
+/// Long enough for a failover, and half of the CLI's timeout.
+const CATCH_UP_MAX: Duration = Duration::from_secs(15);
+/// A healthy node needs a heartbeat and a round trip.
+const STALE_WAIT_MAX: Duration = Duration::from_secs(2);
 const END_WAIT_MAX: Duration = Duration::from_secs(20);
 const SETTLE_WAIT_MAX: Duration = Duration::from_secs(5);
 const FLUSH_MAX: Duration = Duration::from_secs(50);

@@ -89,6 +89,15 @@ async fn one(
     complete(endpoint, options, parent, why_full, key, draft, taken).await.map(Some)
 }
 
+/// A downloaded backup.
+struct Taken {
+    manifest: Manifest,
+    /// Its size and speed in words.
+    measured: String,
+    /// How far the node was behind, if the backup may lack acknowledged writes.
+    stale: Option<String>,
+}
+
 /// Turns a draft into a backup. Returns the message for the operator.
 async fn complete(
     endpoint: &NodeEndpoint,
@@ -97,7 +106,7 @@ async fn complete(
     why_full: Option<&str>,
     key: Option<&NewKey>,
     draft: Draft,
-    (mut manifest, told): (Manifest, String),
+    Taken { mut manifest, measured, stale }: Taken,
 ) -> Result<String, Error> {
     if let Some(key) = key {
         key.store(parent, &mut manifest)?;
@@ -106,8 +115,8 @@ async fn complete(
     report(endpoint, &dir, &manifest).await;
     let elsewhere = manifest.table_list()?.placed_elsewhere(&manifest.region);
     Ok(match options.endpoint.json {
-        true => told_json(&dir, &manifest, why_full, &elsewhere),
-        false => told_text(&dir, &manifest, why_full, &told, &elsewhere),
+        true => told_json(&dir, &manifest, why_full, stale.as_deref(), &elsewhere),
+        false => told_text(&dir, &manifest, why_full, stale.as_deref(), &measured, &elsewhere),
     })
 }
 
@@ -166,6 +175,9 @@ async fn begin(
     if let Some(shard) = options.of_shard.as_ref().filter(|_| is_of_all_shards) {
         body["slots"] = shard.slots.to_string().into();
     }
+    if options.allow_stale {
+        body["allow_stale"] = true.into();
+    }
     let told = endpoint.ask("POST", "/v1/backups", Some(&body), NEXT_STEPS).await?.json()?;
     let id = told["id"].as_str().unwrap_or_default().to_owned();
     let begun = Begun { id, told };
@@ -182,7 +194,7 @@ async fn begin(
     Ok((begun, parent.map(|parent| Parent { name: parent.name(), manifest_sha256: parent.sha256.clone() })))
 }
 
-/// Downloads all files into the draft. Returns the manifest and a summary in words, or `None` if the entries do not lead to the backup's end.
+/// Downloads all files into the draft. Returns `None` if the entries do not lead to the backup's end.
 async fn take(
     endpoint: &NodeEndpoint,
     options: &BackupOptions,
@@ -191,7 +203,7 @@ async fn take(
     draft: &Draft,
     key: Option<&NewKey>,
     survey: Option<&mut Survey>,
-) -> Result<Option<(Manifest, String)>, Error> {
+) -> Result<Option<Taken>, Error> {
     let told = &begun.told;
     let expected = if begun.is_full() { told["store_bytes"].as_u64().unwrap_or(0) } else { 0 };
     let mut progress = Progress::new(expected, options.limit_mb_per_s, options.endpoint.json);
@@ -227,7 +239,8 @@ async fn take(
     };
     let seconds = progress.elapsed().as_secs_f64();
     let megabytes = progress.bytes() as f64 / 1e6;
-    Ok(Some((manifest, format!("{megabytes:.1} MB in {seconds:.1} s, {:.1} MB/s", megabytes / seconds.max(0.001)))))
+    let measured = format!("{megabytes:.1} MB in {seconds:.1} s, {:.1} MB/s", megabytes / seconds.max(0.001));
+    Ok(Some(Taken { manifest, measured, stale: told["stale"].as_str().map(str::to_owned) }))
 }
 
 /// The first call fixes the backup's end, and later ones return it again.
@@ -342,9 +355,16 @@ fn next_name(to: &Path) -> Result<String, Error> {
     Ok(format!("{:04}", last + 1))
 }
 
-fn told_json(dir: &Path, manifest: &Manifest, why_full: Option<&str>, elsewhere: &[(String, bool)]) -> String {
+fn told_json(
+    dir: &Path,
+    manifest: &Manifest,
+    why_full: Option<&str>,
+    stale: Option<&str>,
+    elsewhere: &[(String, bool)],
+) -> String {
     let mut told = serde_json::to_value(manifest).unwrap_or_default();
     told["why_full"] = json!(why_full);
+    told["stale"] = json!(stale);
     told["dir"] = json!(dir.display().to_string());
     told["placed_elsewhere"] = elsewhere.iter().map(|(name, _)| name.as_str()).collect();
     format!("{told}\n")
@@ -354,6 +374,7 @@ fn told_text(
     dir: &Path,
     manifest: &Manifest,
     why_full: Option<&str>,
+    stale: Option<&str>,
     measured: &str,
     elsewhere: &[(String, bool)],
 ) -> String {
@@ -370,10 +391,13 @@ fn told_text(
         .into_iter()
         .flatten()
         .collect();
+    let state = if stale.is_some() { "stale" } else { "complete" };
+    let lack =
+        stale.map(|stale| format!("it may lack acknowledged writes: the node was {stale}\n")).unwrap_or_default();
     format!(
-        "{why}{} is a complete backup ({kind}) of {region}: {} at version vector {}\n\
+        "{why}{} is a {state} backup ({kind}) of {region}: {} at version vector {}\n\
          {rows} rows, {entries} entries, {measured}{chain}\n\
-         {without}",
+         {lack}{without}",
         dir.display(),
         contents(end["keys"].as_u64().unwrap_or(0), manifest.setup.as_ref()),
         end["vector"],

@@ -104,7 +104,7 @@ impl Member {
     }
 
     /// Names the sources of writes that make these keys staler than `limit`, for an error message.
-    pub(crate) fn stale_sources<K: AsRef<[u8]>>(&self, now: Time, keys: &[K], limit: Time) -> String {
+    pub fn stale_sources<K: AsRef<[u8]>>(&self, now: Time, keys: &[K], limit: Time) -> String {
         let is_stale = |age: Option<Time>| age.is_none_or(|age| age > limit);
         let mut sources = vec![(
             "removed or reinitialized nodes".to_owned(),

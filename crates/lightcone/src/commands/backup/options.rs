@@ -33,6 +33,10 @@ pub struct BackupOptions {
     /// changes, the command takes a full backup and reports that.
     #[arg(long)]
     pub incremental: bool,
+    /// Back up a node that cannot catch up with the other regions, such as the last survivor. The backup may lack
+    /// acknowledged writes.
+    #[arg(long)]
+    pub allow_stale: bool,
     /// Rate limit, in megabytes per second. Default: unlimited.
     #[arg(long, value_name = "MB", value_parser = rate)]
     pub limit_mb_per_s: Option<f64>,

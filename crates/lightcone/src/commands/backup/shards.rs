@@ -43,6 +43,7 @@ fn options_of(options: &BackupOptions, shard: &Shard, count: usize) -> BackupOpt
         to: options.to.join(&name),
         keys: options.keys.as_ref().map(|keys| keys.join(&name)),
         incremental: options.incremental,
+        allow_stale: options.allow_stale,
         limit_mb_per_s: options.limit_mb_per_s.map(|limit| (limit / count as f64).max(super::options::RATE_MIN)),
         of_shard: Some(shard.clone()),
     }

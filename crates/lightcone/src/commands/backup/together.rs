@@ -11,10 +11,10 @@ use lc_node::Shard;
 use lc_node::archive::{Reached, Survey};
 
 use super::chain_keys::NewKey;
-use super::manifest::{Backup, Manifest, Parent, Run};
+use super::manifest::{Backup, Parent, Run};
 use super::shards::shards_of;
 use super::{
-    Begun, Draft, NEXT_STEPS, begin, broken, clear_interrupted, complete, fix_end, next_name, parent_of, take,
+    Begun, Draft, NEXT_STEPS, Taken, begin, broken, clear_interrupted, complete, fix_end, next_name, parent_of, take,
 };
 use crate::Error;
 use crate::cli::BackupOptions;
@@ -70,7 +70,7 @@ async fn download_all(
     only: Option<u16>,
     shards: &[Shard],
     parts: &[Part<'_>],
-) -> Result<Option<Vec<(Manifest, String)>>, Error> {
+) -> Result<Option<Vec<Taken>>, Error> {
     let began_ms = RealClock::default().wall_ms();
     tokio::time::sleep(PAUSE).await;
     let ends = try_join_all(parts.iter().map(|part| fix_end(&part.endpoint, &part.begun))).await?;
@@ -90,7 +90,7 @@ async fn download_all(
     if before_ms.is_some_and(|ms| ms <= earliest_ms) {
         return Ok(None);
     }
-    for (part, (manifest, _)) in parts.iter().zip(&mut taken) {
+    for (part, Taken { manifest, .. }) in parts.iter().zip(&mut taken) {
         manifest.run = only.is_none().then_some(Run { began_ms, before_ms });
         if part.begun.told["has_erasures"] == true {
             crate::commands::erase::list::update(&part.endpoint, &part.options.to).await?;
@@ -114,7 +114,7 @@ impl<'a> Part<'a> {
         Ok(Part { options, endpoint, key, parent, why_full, begun, base, draft })
     }
 
-    async fn download(&self, survey: &mut Survey) -> Result<Option<(Manifest, String)>, Error> {
+    async fn download(&self, survey: &mut Survey) -> Result<Option<Taken>, Error> {
         let (base, key) = (self.base.clone(), self.key.as_ref());
         take(&self.endpoint, self.options, &self.begun, base, &self.draft, key, Some(survey)).await
     }

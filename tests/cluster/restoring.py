@@ -102,7 +102,9 @@ class Node:
             self.process.wait(timeout=60)
 
     def get(self, path: str) -> Any:
-        with urllib.request.urlopen(self.url + path, timeout=30) as response:
+        token = self.data / "operator.token"
+        headers = {"Authorization": f"Bearer {token.read_text().strip()}"} if token.exists() else {}
+        with urllib.request.urlopen(urllib.request.Request(self.url + path, headers=headers), timeout=30) as response:
             return json.load(response)
 
     def cli(self, *arguments: object) -> str:

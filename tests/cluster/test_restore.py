@@ -80,6 +80,7 @@ def test_a_placed_table_stays_in_its_region_and_raises_no_alarm(nodes: Nodes, ba
     assert "papers" in us.cli("table", "list") and "eu-west" in us.cli("table", "show", "orders")
     eu = nodes.join(us, "eu-west")
     assert "no other region stores these tables: papers" in eu.join_output
+    assert "lightcone restore" in lightcone("server", "--config", eu.config).stderr and not eu.data.exists()
     eu.restore("--from", backup)
     eu.start()
     assert wait_until(lambda: us.redis.incr("orders:n"), "the home is back") == 8
@@ -206,7 +207,7 @@ def test_a_discarded_payment_is_not_merged_with_the_one_after_the_failover(
     pay_on_both_sides_of_a_failover(cluster, "--writers", "consensus(us-east)")
     cluster.redis("us-east").set("carts:bob", "tea")
     for region in ("us-east", "eu-west"):
-        cluster.cli("backup", "--region", region, "--to", str(tmp_path / region), node=region)
+        cluster.cli("backup", "--region", region, "--to", str(tmp_path / region), "--allow-stale", node=region)
     cluster.stop()
     assert json.loads((tmp_path / "us-east/0001/manifest.json").read_text())["end"]["uncommitted"]
 

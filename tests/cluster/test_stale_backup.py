@@ -31,7 +31,7 @@ def test_a_backup_waits_for_the_writes_of_other_regions(start_cluster: Callable[
 
 
 def test_a_region_that_stays_cut_off_is_backed_up_only_on_request(start_cluster: Callable[..., Cluster], tmp_path: Path) -> None:
-    cluster = start_cluster(options=["--rtt-scale", "0.1"])
+    cluster = start_cluster(options=["--rtt-scale", "0.1"], keys="consistent")
     cluster.fault("cut", ASIA)
     done = cluster.run(*backup(tmp_path), node=ASIA)
     assert done.returncode == 1 and "--allow-stale" in done.stderr and not list(tmp_path.iterdir()), done.stderr

@@ -246,10 +246,20 @@ def test_a_server_becomes_the_first_node_of_a_cluster(machine: Machine) -> None:
     joined = machine.run("join", "--to", created["at"], "--token", token, "--data", machine.directory / "rome", *listeners)
     assert f"Console: http://{address(12)}\nSQL: postgresql://default@{address(10)}/" in joined.stdout, joined.stderr
     second = machine.start_json(data=machine.directory / "rome")
-    wait_until(lambda: redis_cli(second, "GET greeting") == "hello", "the new region has the old key")
-    psql(second, "INSERT INTO notes VALUES (8)")
+    assert second["redis"]["command"].endswith("--askpass") and second["password_file"] is None
+    with pytest.raises(redis.AuthenticationError):
+        redis.Redis.from_url(second["redis"]["url"]).get("greeting")
+    with pytest.raises(psycopg.OperationalError, match="password"):
+        psycopg.connect(second["sql"]["url"])
+    with pytest.raises(urllib.error.HTTPError, match="401"):
+        urllib.request.urlopen(second["console"] + "/v1/tables/default/records/greeting")
+    assert "rome" in shell(f". '{machine.directory}/rome/operator.sh' && lightcone status")
+    in_rome = redis.Redis.from_url(second["redis"]["url"], password=PASSWORD, decode_responses=True)
+    wait_until(lambda: in_rome.get("greeting") == "hello", "the new region has the old key")
+    with psycopg.connect(second["sql"]["url"], password=PASSWORD, require_auth="scram-sha-256") as connection:
+        connection.execute("INSERT INTO notes VALUES (8)")
     assert psql(first, "SELECT sum(id) FROM notes") == "15"
-    assert redis_cli(second, "SET reply hi") == "OK"
+    assert in_rome.set("reply", "hi")
     wait_until(lambda: redis_cli(first, "GET reply") == "hi", "the first node gets the new region's writes")
 
 

@@ -120,6 +120,10 @@ class Cluster:
             text = response.read().decode()
             return response.status, json.loads(text) if "json" in response.headers.get("Content-Type", "") else text
 
+    def token_file(self, node: str) -> Path:
+        """The token that a node accepts once its clients need a password."""
+        return self.directory(node) / "data/operator.token"
+
     def status(self, node: str) -> dict[str, Any]:
         return self.http("GET", "/status", node=node)[1]
 

@@ -82,11 +82,10 @@ def test_libraries_that_cannot_be_read_fail_the_import(start_redis: Start, targe
 
 
 @pytest.mark.parametrize("method", ["replica", "scan", "file"])
-def test_a_consensus_table_is_imported_outside_its_home(
+def test_the_default_table_is_imported_outside_its_home(
     start_redis: Start, start_cluster: Callable[..., Cluster], stack: ExitStack, tmp_path: Path, method: str
 ):
-    cluster = start_cluster(options=["--rtt-scale", "0.3"])
-    cluster.cli("table", "alter", "default", "--writers", "consensus(us-east)")
+    cluster = start_cluster(options=["--rtt-scale", "0.3"], keys="consistent")
     source, target = start_redis(*NOTIFYING), cluster.resp_port("eu-west")
     fill(source)
     client(source).execute_command("FUNCTION", "LOAD", LIBRARY)

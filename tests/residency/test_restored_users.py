@@ -28,7 +28,7 @@ def test_restored_records_are_never_open_to_the_default_user(nodes: Nodes, tmp_p
     for number in range(25):
         old.cli("user", "set", f"app{number}", f"on ~{'x' * 7000}")
     old.cli("user", "set", "default", "off")
-    old.cli("backup", "--region", "us-east", "--to", backups)
+    old.cli("backup", "--region", "us-east", "--to", backups, "--token-file", old.data / "operator.token")
     assert all(b"role:support" not in path.read_bytes() for path in (backups / "0001").iterdir())
 
     new = nodes.init("us-west")

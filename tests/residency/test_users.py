@@ -51,14 +51,15 @@ def test_acl_commands_work_with_redis_py(shared: Cluster) -> None:
     assert admin.acl_setuser("py", enabled=True, passwords=[f"+{password}"], categories=["+@read"], keys=["py:*"])
     user = admin.acl_getuser("py")
     assert (user["enabled"], user["keys"]) == (True, ["~py:*"])
-    assert user["passwords"] == [hashlib.sha256(password.encode()).hexdigest()]
+    assert [stored.startswith("scram.") for stored in user["passwords"]] == [True]
     assert "py" in admin.acl_users() and "user default on nopass ~* &* +@all" in admin.acl_list()
     connection = shared.redis(US, username="py", password=password, protocol=3, single_connection_client=True)
     assert connection.get("py:1") is None and "py" in [line["user"] for line in admin.client_list()]
     assert admin.client_kill_filter(user="py") == 1 and admin.acl_whoami() == "default"
     assert admin.acl_deluser("py", "nobody") == 1 and admin.acl_getuser("py") is None
     files = [path for path in shared.data.rglob("*") if path.is_file()]
-    assert not [path for path in files if password.encode() in path.read_bytes()]
+    unsalted = hashlib.sha256(password.encode()).hexdigest()
+    assert not [path for path in files for secret in (password, unsalted) if secret.encode() in path.read_bytes()]
 
 
 def test_a_new_user_signs_in_at_once_in_distant_regions(tmp_path: Path) -> None:
@@ -258,7 +259,14 @@ def test_sign_in_works_in_an_isolated_region_and_after_its_restart(start_cluster
     set_user(cluster, "ann", "+@all ~* &*")
     set_user(cluster, "bob", "+@all ~*")
     cluster.cli("user", "set", "default", "off")
-    wait_for_users(cluster)
+
+    def has_users(node: str, *names: str) -> bool:
+        token = {"Authorization": f"Bearer {cluster.token_file(node).read_text().strip()}"}
+        users = cluster.http("GET", "/v1/users", node=node, headers=token)[1]["users"]
+        return [user["name"] for user in users if user["enabled"]] == list(names)
+
+    wait_until(lambda: has_users(ASIA, "ann", "bob"), "the third region has the users")
+    assert cluster.http("GET", "/v1/users", node=ASIA)[0] == 401
     cluster.fault("cut", ASIA)
     cluster.fault("kill", ASIA)
     cluster.fault("start", ASIA)
@@ -272,9 +280,9 @@ def test_sign_in_works_in_an_isolated_region_and_after_its_restart(start_cluster
     wait_until(lambda: "denied-users" in client(cluster, "ann", ASIA).acl_dryrun("bob", "get", "n"), "bob is denied")
     with pytest.raises(NoPermissionError, match="denied-users"):
         client(cluster, "bob", ASIA)
-    cluster.cli("user", "delete", "ann")
+    cluster.cli("user", "delete", "ann", "--token-file", str(cluster.token_file(US)))
     cluster.fault("heal")
-    wait_for_users(cluster)
+    wait_until(lambda: has_users(ASIA, "bob"), "the third region has the deletion")
     with pytest.raises(AuthenticationError):
         client(cluster, "ann", ASIA)
 

@@ -185,13 +185,14 @@ def test_an_edge_works_without_the_default_user_and_a_refused_edge_serves_nothin
     with Edge([port], "--serve-stale") as plain:
         client = Raw(plain.port)
         wait_cached(client, "last:1")
+        edge_user = own_user(shared, tmp_path)
         shared.cli("user", "set", "default", "off", node=US)
         try:
             wait_until(lambda: client("GET last:1").startswith("-UNAVAILABLE"), "the disabled default user loses the cache")
-            with start(port, *own_user(shared, tmp_path)) as edge:
+            with start(port, *edge_user) as edge:
                 wait_cached(sign_in(edge, "gil"), "last:1")
         finally:
-            shared.cli("user", "set", "default", "on", node=US)
+            shared.cli("user", "set", "default", "on", "--token-file", str(shared.token_file(US)), node=US)
 
 
 def test_an_erased_key_leaves_the_cache_the_queue_and_the_disk(shared: Cluster, port: int, tmp_path: Path) -> None:

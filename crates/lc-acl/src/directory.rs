@@ -1,6 +1,7 @@
 //! All users and roles of a cluster, and their changes.
 
 mod edits;
+mod hashing;
 mod restore;
 
 use std::collections::BTreeMap;
@@ -9,7 +10,8 @@ use std::sync::LazyLock;
 use serde::{Deserialize, Serialize};
 
 pub use self::edits::{Edit, EditKind};
-use crate::{Error, Grants, Rules, Selector, User, scram};
+pub use self::hashing::Hashing;
+use crate::{Error, Grants, Rules, ScramKeys, Selector, User, scram};
 
 /// The user of connections that name none. It always exists, and starts with every command, key and channel.
 pub const DEFAULT_USER: &str = "default";
@@ -26,7 +28,7 @@ pub struct Directory {
     roles: BTreeMap<String, Rules>,
 }
 
-/// A change of users or roles. Its rules come from [`crate::hash_passwords`].
+/// A change of users or roles. Its rules come from [`crate::parse_rules`].
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub enum UserChange {
@@ -57,8 +59,8 @@ impl UserChange {
     pub fn describe(&self) -> String {
         let shown = |rules: &[String]| {
             let rules = rules.iter().map(|rule| match rule.as_bytes().first() {
-                Some(b'#') => "[password added]",
-                Some(b'!') => "[password removed]",
+                Some(b'#' | b'>') => "[password added]",
+                Some(b'!' | b'<') => "[password removed]",
                 _ => rule.as_str(),
             });
             rules.collect::<Vec<_>>().join(" ")
@@ -97,16 +99,26 @@ impl UserChange {
         self.rules().iter().any(|rule| Grants::is_recent_rule(rule) || crate::SessionSettings::is_rule(rule))
     }
 
-    /// Undoes [`crate::with_verifiers`].
-    pub fn remove_verifiers(&mut self) {
-        let lists = match self {
-            UserChange::SetUser { rules, .. } => vec![rules],
-            UserChange::Edit(edits) => edits.iter_mut().map(|edit| &mut edit.rules).collect(),
-            _ => return,
+    /// Whether it adds or removes a salted password, which needs format level 16.
+    pub fn has_salted_password(&self) -> bool {
+        self.rules().iter().any(|rule| rule.strip_prefix(['#', '!']).and_then(ScramKeys::parse).is_some())
+    }
+
+    /// Whether the default user's passwords now replace those in the nodes' files, by `resetpass`, or no longer do,
+    /// by `nopass`. `None` if the change has neither rule.
+    pub fn replaces_node_passwords(&self) -> Option<bool> {
+        let rules = match self {
+            UserChange::SetUser { name, rules } if name == DEFAULT_USER => rules.iter().collect(),
+            UserChange::Edit(edits) => {
+                edits.iter().filter(|edit| edit.name == DEFAULT_USER).flat_map(|edit| &edit.rules).collect()
+            }
+            _ => Vec::new(),
         };
-        for rule in lists.into_iter().flatten() {
-            rule.truncate(scram::split_rule(rule).map_or(rule.len(), |(hash, _)| 1 + hash.len()));
-        }
+        rules.into_iter().rev().find_map(|rule| match rule.to_ascii_lowercase().as_str() {
+            "resetpass" => Some(true),
+            "nopass" => Some(false),
+            _ => None,
+        })
     }
 
     /// The change's rules.
@@ -220,9 +232,15 @@ impl Directory {
         self.users.values().map(|user| user.verifiers.len()).sum()
     }
 
+    /// How many passwords are salted.
+    pub fn salted_count(&self) -> usize {
+        self.users.values().map(|user| user.salted_passwords().len()).sum()
+    }
+
     fn is_too_large(&self) -> bool {
-        let verifier_bytes = self.verifier_count().min(VERIFIERS_MAX) * VERIFIER_BYTES;
-        self.users.len() > USERS_MAX || bytes_of(self) > DIRECTORY_BYTES_MAX + verifier_bytes
+        let keys_bytes = self.verifier_count() * VERIFIER_BYTES + self.salted_count() * SALTED_EXTRA_BYTES;
+        let bytes_max = DIRECTORY_BYTES_MAX + keys_bytes.min(VERIFIERS_MAX * VERIFIER_BYTES);
+        self.users.len() > USERS_MAX || bytes_of(self) > bytes_max
     }
 
     /// Whether some user or role has `right:gateway` or `everydb`.
@@ -264,6 +282,8 @@ const USERS_MAX: usize = 1000;
 /// Verifiers have space of their own, and the whole directory must fit into one command. Further users get none.
 const VERIFIERS_MAX: usize = 256;
 const VERIFIER_BYTES: usize = 212;
+/// A salted password is this much longer than an unsalted hash. The difference uses the space of verifiers.
+const SALTED_EXTRA_BYTES: usize = 49;
 /// One user or role, as JSON.
 const ENTRY_BYTES_MAX: usize = 8 << 10;
 /// The directory's share of a catalogue snapshot, as JSON.
@@ -271,12 +291,14 @@ const DIRECTORY_BYTES_MAX: usize = 256 << 10;
 
 #[cfg(test)]
 mod tests {
-    use super::{Directory, UserChange};
-    use crate::hash_passwords;
+    use super::{Directory, Hashing, UserChange};
+    use crate::parse_rules;
 
     fn user(name: &str, rules: &str) -> UserChange {
-        let rules = hash_passwords(&rules.split(' ').collect::<Vec<_>>()).expect("closed selectors");
-        UserChange::SetUser { name: name.to_owned(), rules }
+        let rules = parse_rules(&rules.split(' ').collect::<Vec<_>>()).expect("closed selectors");
+        let mut change = UserChange::SetUser { name: name.to_owned(), rules };
+        change.hash_passwords(&Directory::default(), Hashing::Salted { secret: b"secret" }).expect("few passwords");
+        change
     }
 
     fn with_role() -> Directory {

@@ -1,4 +1,4 @@
-//! Passwords are stored as SHA-256 hashes, as in Redis, so that `#hash` rules can be copied from it.
+//! Passwords in a client's rules, and the unsalted SHA-256 hashes of Redis' `#HASH` rules and of format levels below 16.
 
 use sha2::{Digest, Sha256};
 
@@ -26,16 +26,22 @@ pub(crate) fn is_same(one: &str, other: &str) -> bool {
     one.bytes().zip(other.bytes()).fold(one.len() ^ other.len(), |sum, (a, b)| sum | usize::from(a ^ b)) == 0
 }
 
-/// Prepares a client's rules for replication: replaces passwords by their hashes, and joins the words of each selector.
+/// The password of a rule from [`parse_rules`] that adds or removes one.
+pub(crate) fn in_rule(rule: &str) -> Option<Vec<u8>> {
+    let digits = rule.strip_prefix(['>', '<'])?;
+    (0..digits.len()).step_by(2).map(|at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok()).collect()
+}
+
+/// Turns a client's words into rules: joins the words of each selector, and writes passwords in hexadecimal, because
+/// they need not be UTF-8. Such rules must pass [`crate::UserChange::hash_passwords`] before they leave the node.
 ///
 /// # Errors
 /// A rule is not UTF-8, or a selector is not closed.
-pub fn hash_passwords(words: &[impl AsRef<[u8]>]) -> Result<Vec<String>, Error> {
+pub fn parse_rules(words: &[impl AsRef<[u8]>]) -> Result<Vec<String>, Error> {
     let (mut rules, mut is_open) = (Vec::<String>::new(), false);
     for word in words {
         let word = match word.as_ref() {
-            [b'>', password @ ..] if !is_open => format!("#{}", hash(password)),
-            [b'<', password @ ..] if !is_open => format!("!{}", hash(password)),
+            [sign @ (b'>' | b'<'), password @ ..] if !is_open => format!("{}{}", char::from(*sign), hex(password)),
             word => String::from_utf8(word.to_vec()).map_err(|_| Error::rule("?", "a rule must be UTF-8"))?,
         };
         let stays_open = (is_open || word.starts_with('(')) && !word.ends_with(')');
@@ -75,21 +81,19 @@ fn without_alldbs(rule: String) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::hash_passwords;
+    use super::{in_rule, parse_rules};
 
     #[test]
-    fn passwords_become_hashes_and_selectors_become_one_rule() {
-        let hash = "#ba7816bf8f01cfea414140de5dae2223b00361a396177a9cb410ff61f20015ad";
-        assert_eq!(
-            hash_passwords(&["on", ">abc", "(+get", "~a*)", "(+set)"]).unwrap(),
-            ["on", hash, "(+get ~a*)", "(+set)"]
-        );
+    fn passwords_keep_their_bytes_and_selectors_become_one_rule() {
+        let rules = parse_rules(&[&b"on"[..], b">a \xff", b"(+get", b"~a*)", b"(+set)"]).unwrap();
+        assert_eq!(rules, ["on", ">6120ff", "(+get ~a*)", "(+set)"]);
+        assert_eq!(in_rule(&rules[1]).unwrap(), b"a \xff");
     }
 
     #[test]
     fn an_error_never_repeats_a_password() {
         for words in [&["on >secret"][..], &["(+get >secret)"], &["(+get", ">secret"], &["(>secret)"]] {
-            let error = hash_passwords(words).unwrap_err().to_string();
+            let error = parse_rules(words).unwrap_err().to_string();
             assert!(!error.contains("secret"), "{error}");
         }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Error, Grants, ScramKeys, Selector, SessionSettings, password, scram};
+use crate::{Error, Grants, Salt, ScramKeys, Selector, SessionSettings, password, scram};
 
 /// The permissions of a user or a role. The places of `root` limit all of them, including those of a user's roles.
 #[derive(Clone, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
@@ -69,10 +69,10 @@ pub struct User {
     /// Whether any password is accepted, on nodes that have no password themselves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub nopass: bool,
-    /// SHA-256 hashes, in hexadecimal.
+    /// Each is the text of [`ScramKeys`], which needs format level 16, or an unsalted SHA-256 hash in hexadecimal.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub passwords: BTreeSet<String>,
-    /// [`ScramKeys`] in hexadecimal, by the password's hash.
+    /// The [`ScramKeys`] of unsalted passwords in hexadecimal, by their hashes.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub verifiers: BTreeMap<String, String>,
     /// The roles, whose selectors count as further selectors of the user.
@@ -83,19 +83,43 @@ pub struct User {
 }
 
 impl User {
-    /// Whether this is one of the user's passwords.
-    pub fn has_password(&self, shown: &[u8]) -> bool {
+    /// Whether this is one of the user's passwords. Takes a few milliseconds.
+    #[cfg(test)]
+    pub(crate) fn has_password(&self, shown: &[u8]) -> bool {
+        self.has_unsalted_password(shown) || !ScramKeys::matching(&self.salted_passwords(), shown).is_empty()
+    }
+
+    /// Whether the user has the unsalted hash of this password.
+    pub fn has_unsalted_password(&self, shown: &[u8]) -> bool {
         let hash = password::hash(shown);
         self.passwords.iter().any(|known| password::is_same(known, &hash))
     }
 
-    /// The verifiers of the user's passwords; `None` if some password has none.
-    pub fn scram_keys(&self) -> Option<Vec<ScramKeys>> {
-        self.passwords.iter().map(|hash| ScramKeys::parse(self.verifiers.get(hash)?)).collect()
+    /// The other passwords.
+    pub fn salted_passwords(&self) -> Vec<ScramKeys> {
+        self.passwords.iter().filter_map(|text| ScramKeys::parse(text)).collect()
     }
 
-    /// Applies a rule whose password, if any, is hashed.
+    /// The keys of all passwords of this user, whose name is `name`; `None` if some password has none.
+    pub fn scram_keys(&self, name: &str) -> Option<Vec<ScramKeys>> {
+        self.passwords.iter().map(|text| self.keys_of(name, text)).collect()
+    }
+
+    /// The salt of the user's passwords, if one of them has keys.
+    pub fn salt(&self, name: &str) -> Option<Salt> {
+        self.passwords.iter().find_map(|text| Some(self.keys_of(name, text)?.salt))
+    }
+
+    fn keys_of(&self, name: &str, text: &str) -> Option<ScramKeys> {
+        ScramKeys::parse(text).or_else(|| ScramKeys::of_verifier(name, self.verifiers.get(text)?))
+    }
+
+    /// Applies a rule.
     pub(crate) fn apply(&mut self, rule: &str) -> Result<(), Error> {
+        // A SQL transaction previews its edits before their passwords are hashed.
+        if let Some(password) = password::in_rule(rule).filter(|_| rule.starts_with('>')) {
+            return self.apply(&format!("#{}", password::hash(&password)));
+        }
         if let Some((hash, keys)) = scram::split_rule(rule) {
             self.verifiers.insert(hash.to_owned(), keys.to_owned());
             return self.apply(&format!("#{hash}"));
@@ -110,7 +134,7 @@ impl User {
             ("sanitize-payload" | "skip-sanitize-payload", ..) => {}
             (_, Some(("role", name)), _) => _ = self.roles.insert(name.to_owned()),
             (_, Some(("-role", name)), _) => _ = self.roles.remove(name),
-            (.., Some(("#" | "!", hash))) if !password::is_hash(hash) => {
+            (.., Some(("#" | "!", hash))) if !password::is_hash(hash) && ScramKeys::parse(hash).is_none() => {
                 return Err(Error::rule(rule, "a password hash must be 64 lowercase hexadecimal digits"));
             }
             (.., Some(("#", hash))) => {

@@ -1,6 +1,8 @@
 //! Users, roles and the settings of the audit log.
 
-use lc_acl::{Directory, UserChange};
+use std::collections::BTreeMap;
+
+use lc_acl::{Directory, ScramKeys, UserChange};
 use lc_core::Level;
 use serde::{Deserialize, Serialize};
 
@@ -15,16 +17,37 @@ pub struct Access {
     /// `None` until the audit log is first enabled.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub audit: Option<Audit>,
+    /// By node id. They need format level 16.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub node_passwords: BTreeMap<u16, NodePassword>,
+}
+
+/// The password in a node's `resp.password_file`. Nodes without such a file demand one of these for the default user.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct NodePassword {
+    /// Its salted form.
+    pub keys: ScramKeys,
+    /// Whether the default user's passwords were reset later. Then no node accepts this one.
+    pub is_replaced: bool,
 }
 
 impl Access {
-    /// Whether the cluster has never had an audit log, and has no users.
+    /// Whether there is nothing to store.
     pub fn is_empty(&self) -> bool {
-        self.directory.is_empty() && self.audit.is_none()
+        !self.is_configured() && self.node_passwords.is_empty()
+    }
+
+    /// Whether the cluster has users, or has ever had an audit log.
+    pub fn is_configured(&self) -> bool {
+        !self.directory.is_empty() || self.audit.is_some()
     }
 
     /// The level of a cluster whose members can all read this.
     pub(crate) fn level(&self) -> Level {
+        if self.directory.salted_count() > 0 || !self.node_passwords.is_empty() {
+            return Level::SAFE_DEFAULTS;
+        }
         let is_recent =
             self.directory.has_recent_rule() || self.directory.verifier_count() > 0 || self.directory.has_grants();
         if is_recent { Level::LIFECYCLE } else { Level::CONSENSUS }
@@ -63,12 +86,21 @@ pub enum AccessChange {
     },
     /// Replaces the audit log's settings.
     Audit(Audit),
+    /// Records the password in a node's file.
+    NodePassword {
+        /// The node's id.
+        node: u16,
+        /// `None`: the node has no such file any more.
+        keys: Option<ScramKeys>,
+    },
 }
 
 impl AccessChange {
     /// The level of a cluster whose members can all apply the change.
     pub fn level(&self) -> Level {
         match self {
+            AccessChange::NodePassword { .. } => Level::SAFE_DEFAULTS,
+            AccessChange::Users { change, .. } if change.has_salted_password() => Level::SAFE_DEFAULTS,
             AccessChange::Users { change, .. } if change.has_recent_sql_rule() => Level::APPLICATIONS,
             AccessChange::Users { change, .. }
                 if change.names_recent_rule() || change.has_verifiers() || change.needs_sql() =>

@@ -35,7 +35,7 @@ mod split;
 mod table_history;
 mod traffic;
 
-pub use access::{Access, AccessChange, Audit};
+pub use access::{Access, AccessChange, Audit, NodePassword};
 pub use answer::{Answer, Outcome};
 pub use catalogue::databases::check_sql_dials;
 pub use catalogue::following::Founding;

@@ -63,6 +63,7 @@ mod slots;
 mod stored_keys;
 mod streams;
 pub mod testing;
+mod throttle;
 mod token;
 mod tracking;
 mod txn;
@@ -120,6 +121,7 @@ pub use session::{
 pub use shard_route::{Combine, Divided, Scan, ShardRoute, ToOwner, Watch, Words, may_run_in_either};
 pub use shard_scripts::CarriedScripts;
 pub use streams::{is_total as is_stream_total, readable as readable_stream_op, unpacked as texts_of_entry};
+pub use throttle::{Penalty, Throttle};
 pub use token::{SECRET_BYTES, SessionKey, Token};
 pub use tracking::{Invalidations, Tracker, TrackingMode, TrackingOptions};
 pub use txn::{CopyMarker, Expiry, KeyUses, Part, Removable, Txn};

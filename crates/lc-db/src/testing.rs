@@ -533,8 +533,8 @@ impl Host for Replica {
     fn password_required(&self) -> bool {
         self.password.is_some()
     }
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool {
-        user == b"default" && self.password.as_ref().is_some_and(|right| right.as_bytes() == password)
+    fn authenticate(&self, _client: u64, user: &str, password: &[u8]) -> bool {
+        user == "default" && self.password.as_ref().is_none_or(|right| right.as_bytes() == password)
     }
     fn clients(&self) -> Vec<(u64, String)> {
         vec![(1, "id=1".to_owned())]

@@ -4,6 +4,7 @@
 //! connections to the node, so one kind is completed before the other begins.
 
 use std::io;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -31,6 +32,9 @@ use sign_in::Login;
 struct Connection<'a> {
     edge: &'a Edge,
     id: u64,
+    address: IpAddr,
+    /// How long the next reply and the next request must wait because of a sign-in.
+    sign_in_delay: Duration,
     stream: Box<dyn Stream>,
     output: Vec<u8>,
     options: Options,
@@ -88,10 +92,12 @@ enum Step {
 }
 
 /// Serves a client until either side closes the connection.
-pub(crate) async fn serve(edge: &Edge, stream: Box<dyn Stream>, id: u64) -> io::Result<()> {
+pub(crate) async fn serve(edge: &Edge, stream: Box<dyn Stream>, id: u64, address: IpAddr) -> io::Result<()> {
     let mut connection = Connection {
         edge,
         id,
+        address,
+        sign_in_delay: Duration::ZERO,
         stream,
         output: Vec::new(),
         options: Options::default(),
@@ -134,6 +140,9 @@ impl Connection<'_> {
                 }
             };
             let step = self.handle(&parser.words(&input[..length]), &input[..length]);
+            if !self.sign_in_delay.is_zero() {
+                Box::pin(tokio::time::sleep(std::mem::take(&mut self.sign_in_delay))).await;
+            }
             match step {
                 Step::Done => {
                     input.advance(length);

@@ -30,6 +30,8 @@ pub(crate) struct Edge {
     /// The client name of the feed, by which nodes list their edges.
     pub name: String,
     pub password: Option<Credential>,
+    /// Slows down the guessing of `password`. The node does that for named users.
+    pub throttle: Mutex<lc_db::Throttle>,
     pub state: Mutex<State>,
     /// Tells the feed that it has requests to send.
     pub has_requests: Notify,
@@ -59,6 +61,7 @@ impl Listener {
         let edge = Edge {
             name: format!("lightcone-edge/{}@{}", env!("CARGO_PKG_VERSION"), socket.local_addr().unwrap_or(address)),
             password: settings.password.clone().map(Credential::new),
+            throttle: Mutex::default(),
             state: Mutex::new(State::new(settings.cache_bytes)),
             has_requests: Notify::new(),
             link: watch::Sender::default(),
@@ -123,11 +126,12 @@ async fn serve_client(edge: Arc<Edge>, tcp: TcpStream, id: u64) -> io::Result<()
     tcp.set_nodelay(true)?;
     // A client that has vanished would otherwise keep its connection for ever.
     SockRef::from(&tcp).set_tcp_keepalive(&TcpKeepalive::new().with_time(Duration::from_secs(300)))?;
+    let address = tcp.peer_addr()?.ip();
     let stream: Box<dyn Stream> = match &edge.settings.tls {
         None => Box::new(tcp),
         Some(tls) => Box::new(tokio::time::timeout(HANDSHAKE_TIMEOUT, tls.accept(tcp)).await??),
     };
-    client::serve(&edge, stream, id).await
+    client::serve(&edge, stream, id, address).await
 }
 
 impl Edge {

@@ -1,4 +1,7 @@
-//! Authenticates requests: by the node's tokens or a user's password, or without a configured token by signs that no web page sent the request.
+//! Authenticates requests, by the node's tokens or a user's password.
+//!
+//! A request without a credential passes only if a Redis client without one could do everything too, and if no web page
+//! has sent it.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -9,44 +12,56 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use lc_db::Credential;
-use lc_node::Node;
+use lc_acl::{DEFAULT_USER, Right};
+use lc_db::{Credential, Error, Host, UNKNOWN_USER};
+use lc_node::{Attempt, Node, Protocol};
 
 use crate::Problem;
-use crate::access::{Access, SignedIn};
+use crate::access::{Access, Caller, SignedIn};
 use crate::rate_limit::RateLimit;
 
 /// The tokens of a listener. Each can be replaced while the listener is open.
 #[derive(Clone, Default)]
 pub(crate) struct Tokens {
     pub full: Option<Credential>,
+    /// With this one a caller may look, and change nothing.
     pub read: Option<Credential>,
+    /// Valid only for `/metrics`.
     pub metrics: Option<Credential>,
+    /// Has all rights if `full` is not configured. Unlike that token, it does not close an open node.
+    pub generated: Option<Credential>,
 }
 
-/// The node's token, and the rate limit for callers without it.
+/// The node's tokens, and the rate limit for callers without them.
 #[derive(Clone)]
 pub(crate) struct Admission {
-    token: Option<Credential>,
-    /// A second token, with which one may look and change nothing.
-    read_token: Option<Credential>,
-    /// A third token, which is valid only for `/metrics`.
-    metrics_token: Option<Credential>,
+    tokens: Tokens,
     /// Rate limit for paths whose body brings a credential of its own, so that callers without the node's token may try them.
     knocks: Option<Arc<RateLimit>>,
     /// The node whose users may sign in.
     node: Option<Arc<Node>>,
 }
 
+/// A caller's rights. A user's are checked by the route.
+type Admitted = (Access, Option<SignedIn>);
+
+/// What a request has shown.
+enum Shown {
+    /// A valid token, or nothing where nothing is needed.
+    Enough(Access),
+    /// A name and a password, which have not been checked yet.
+    Login(String, String),
+    WrongToken,
+}
+
 impl Admission {
     pub(crate) fn new(token: Option<&Credential>) -> Admission {
-        Admission { token: token.cloned(), read_token: None, metrics_token: None, knocks: None, node: None }
+        Admission::of_all(&Tokens { full: token.cloned(), ..Tokens::default() }, None)
     }
 
     /// Also accepts the tokens with limited rights, and the node's users.
     pub(crate) fn of_all(tokens: &Tokens, node: Option<Arc<Node>>) -> Admission {
-        let Tokens { full, read, metrics } = tokens.clone();
-        Admission { token: full, read_token: read, metrics_token: metrics, knocks: None, node }
+        Admission { tokens: tokens.clone(), knocks: None, node }
     }
 
     /// The admission for requests of invited nodes.
@@ -54,61 +69,107 @@ impl Admission {
         Admission { knocks: Some(Arc::new(RateLimit::new())), ..Admission::new(token) }
     }
 
-    /// Signs in the user that a request names, if it names one. `passed`: the outcome of [`Admission::check`].
-    fn sign_in(&self, request: &Request, passed: bool) -> Option<Result<(Access, SignedIn), Problem>> {
-        // A valid token wins. Without a configured token, the checks against web pages hold for users too.
-        let node = self.node.as_ref().filter(|node| passed == self.token.is_none() && node.has_users())?;
-        // Health checks of Redis clients send made-up credentials to a node that needs none.
-        if passed && request.uri().path().starts_with("/v1/bdbs") {
-            return None;
+    /// Checks a request, and waits as long as the node delays its sign-in. Safe to cancel.
+    async fn check(&self, headers: &HeaderMap, path: &str, address: Option<IpAddr>) -> Result<Admitted, Problem> {
+        let shown = match (self.shown(headers, path), &self.knocks) {
+            (Ok(Shown::Enough(access)), _) => return Ok((access, None)),
+            (_, Some(knocks)) if self.tokens.full.is_some() => {
+                return check_stranger(headers, knocks).map(|()| (Access::Read, None));
+            }
+            (shown, _) => shown?,
+        };
+        let Some(node) = &self.node else { return Err(self.unauthorized()) };
+        let (user, password) = match &shown {
+            Shown::Login(user, password) => (user.as_str(), password.as_str()),
+            _ => ("", ""),
+        };
+        let (policy, attempt) = (node.access(), Attempt { protocol: Protocol::Http, address, user });
+        let (is_right, delay) =
+            node.sign_ins().judge(policy.directory(), attempt, || self.is_right(node, user, password));
+        let outcome = match shown {
+            Shown::Login(ref user, _) => self.sign_in(node, user, is_right),
+            _ => Err(self.unauthorized()),
+        };
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
-        let authorization = request.headers().get(header::AUTHORIZATION)?.to_str().ok()?;
-        let pair = basic(authorization).or_else(|| bearer(authorization).map(str::to_owned))?;
-        let (name, password) = pair.split_once(':')?;
-        let access = || if node.has_right(name, lc_acl::Right::Admin) { Access::Full } else { Access::Read };
-        Some(node.sign_in(name, password).map(|()| (access(), SignedIn(name.to_owned()))).map_err(Problem::from))
+        outcome
     }
 
-    fn check(&self, request: &Request) -> Result<Access, Problem> {
-        match (self.check_caller(request), &self.knocks) {
-            (Err(_), Some(knocks)) if self.token.is_some() => check_stranger(request, knocks).map(|()| Access::Read),
-            (outcome, _) => outcome,
+    fn shown(&self, headers: &HeaderMap, path: &str) -> Result<Shown, Problem> {
+        let Tokens { full, read, metrics, generated } = &self.tokens;
+        if full.is_none() {
+            check_no_web_page(headers)?;
+        }
+        let authorization = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
+        // The health check of Redis clients can send only a user and a password, which are made up if it needs none.
+        let is_bdbs = path.starts_with("/v1/bdbs");
+        let password = authorization.filter(|_| is_bdbs).and_then(basic_password);
+        let token = password.as_deref().or(authorization.and_then(bearer)).unwrap_or_default();
+        let is_shown = |right: Option<&Credential>| right.is_some_and(|right| right.is(token.as_bytes()));
+        if is_shown(full.as_ref().or(generated.as_ref())) {
+            return Ok(Shown::Enough(Access::Full));
+        } else if is_shown(read.as_ref()) || path == "/metrics" && is_shown(metrics.as_ref()) {
+            return Ok(Shown::Enough(Access::Read));
+        }
+        let pair = authorization.and_then(|value| basic(value).or_else(|| bearer(value).map(str::to_owned)));
+        let has_users = || self.node.as_ref().is_some_and(|node| !node.access().directory().is_empty());
+        let is_open = full.is_none() && self.node.as_deref().is_none_or(is_open);
+        match pair.as_deref().map(|pair| pair.split_once(':')) {
+            Some(Some((user, password))) if !is_open || !is_bdbs && has_users() => {
+                Ok(Shown::Login(user.to_owned(), password.to_owned()))
+            }
+            _ if is_open => Ok(Shown::Enough(Access::Full)),
+            Some(_) => Ok(Shown::WrongToken),
+            None => Err(self.unauthorized()),
         }
     }
 
-    fn check_caller(&self, request: &Request) -> Result<Access, Problem> {
-        let header = |name| request.headers().get(name).and_then(|value| value.to_str().ok());
-        match &self.token {
-            Some(token) => {
-                let authorization = header(header::AUTHORIZATION);
-                // The health check of Redis clients can send only a user and a password.
-                let is_bdbs = request.uri().path().starts_with("/v1/bdbs");
-                let password = authorization.filter(|_| is_bdbs).and_then(basic_password);
-                let shown = password.as_deref().or(authorization.and_then(bearer)).unwrap_or_default();
-                let is_shown = |token: &Option<Credential>| token.as_ref().is_some_and(|it| it.is(shown.as_bytes()));
-                if token.is(shown.as_bytes()) {
-                    Ok(Access::Full)
-                } else if is_shown(&self.read_token)
-                    || request.uri().path() == "/metrics" && is_shown(&self.metrics_token)
-                {
-                    Ok(Access::Read)
-                } else {
-                    Err(Problem::unauthorized())
-                }
-            }
-            // A web page can make a name of its own resolve to 127.0.0.1, but it cannot make the browser leave that name out of the Host header.
-            None if !header(header::HOST).is_none_or(is_here) => Err(Problem::foreign_host()),
-            // A browser names the page's origin in every request that changes something. Only this endpoint's own pages pass.
-            None if request.headers().contains_key(header::ORIGIN)
-                && !header(header::ORIGIN)
-                    .zip(header(header::HOST))
-                    .is_some_and(|(origin, host)| is_same_origin(origin, host)) =>
-            {
-                Err(Problem::foreign_origin())
-            }
-            None => Ok(Access::Full),
-        }
+    /// Beside a configured token the default user is refused, because every application has its password.
+    fn is_right(&self, node: &Node, user: &str, password: &str) -> bool {
+        (user != DEFAULT_USER || self.tokens.full.is_none())
+            && node.sign_ins().is_right(node.access().directory(), user, password.as_bytes())
     }
+
+    fn sign_in(&self, node: &Node, user: &str, is_right: bool) -> Result<Admitted, Problem> {
+        let policy = node.access();
+        let principal = policy.principal(user);
+        if let Err(error) = if is_right { principal.check_enabled() } else { Err(Error::WrongPass) } {
+            let name = if policy.directory().user(user).is_some() { user } else { UNKNOWN_USER };
+            node.audit_refusal(name, "HTTP sign-in", error.code());
+            return Err(error.into());
+        }
+        // With its password, the superuser of a node without a token keeps what it had without a password.
+        if user == DEFAULT_USER && self.tokens.full.is_none() && principal.is_superuser() {
+            return Ok((Access::Full, None));
+        }
+        let access = if principal.has_right(Right::Admin) { Access::Full } else { Access::Read };
+        Ok((access, Some(SignedIn(user.to_owned()))))
+    }
+
+    fn unauthorized(&self) -> Problem {
+        if self.tokens.full.is_some() { Problem::unauthorized() } else { Problem::needs_credential() }
+    }
+}
+
+/// Whether a Redis client without a credential may do everything.
+fn is_open(node: &Node) -> bool {
+    !node.password_required()
+        && !node.config().requires_client_certificate
+        && node.access().principal(DEFAULT_USER).is_superuser()
+}
+
+/// The check for a node without a configured token.
+fn check_no_web_page(headers: &HeaderMap) -> Result<(), Problem> {
+    let header = |name| headers.get(name).and_then(|value| value.to_str().ok());
+    // A web page can make a name of its own resolve to 127.0.0.1, but it cannot make the browser leave that name out of the Host header.
+    if !header(header::HOST).is_none_or(is_here) {
+        return Err(Problem::foreign_host());
+    }
+    // A browser names the page's origin in every request that changes something. Only this endpoint's own pages pass.
+    let is_own =
+        header(header::ORIGIN).zip(header(header::HOST)).is_some_and(|(page, host)| is_same_origin(page, host));
+    if headers.contains_key(header::ORIGIN) && !is_own { Err(Problem::foreign_origin()) } else { Ok(()) }
 }
 
 /// The credential of a request whose response is a stream. The stream ends once the credential is revoked.
@@ -119,50 +180,45 @@ pub(crate) struct Readmission {
 }
 
 impl Readmission {
-    /// Fails if the same request would be refused now.
+    /// Fails if the same request would be refused now. That does not count as a failed sign-in.
     pub(crate) fn check(&self) -> Result<(), Problem> {
-        let mut request = Request::default();
-        *request.headers_mut() = self.headers.clone();
-        let outcome = self.admission.check(&request);
-        self.admission.sign_in(&request, outcome.is_ok()).map_or(outcome.map(drop), |user| user.map(drop))
+        let admission = &self.admission;
+        match (admission.shown(&self.headers, "/")?, &admission.node) {
+            (Shown::Enough(_), _) => Ok(()),
+            (Shown::Login(user, password), Some(node)) => {
+                admission.sign_in(node, &user, admission.is_right(node, &user, &password)).map(drop)
+            }
+            _ => Err(admission.unauthorized()),
+        }
     }
 }
 
 /// Checks a request without the node's token. Joining nodes are never web pages.
-fn check_stranger(request: &Request, knocks: &RateLimit) -> Result<(), Problem> {
-    if request.headers().contains_key(header::ORIGIN) {
+fn check_stranger(headers: &HeaderMap, knocks: &RateLimit) -> Result<(), Problem> {
+    if headers.contains_key(header::ORIGIN) {
         return Err(Problem::foreign_origin());
     }
     if knocks.take() { Ok(()) } else { Err(Problem::too_many_tries()) }
 }
 
 /// Passes a request on, or answers with the reason for refusing it.
-pub(crate) async fn admit(State(admission): State<Admission>, mut request: Request, next: Next) -> Response {
-    if request.uri().path().ends_with("/changes") {
-        let readmission = Readmission { admission: admission.clone(), headers: request.headers().clone() };
-        request.extensions_mut().insert(readmission);
+pub(crate) async fn admit(State(admission): State<Admission>, request: Request, next: Next) -> Response {
+    let (mut head, body) = request.into_parts();
+    let address = head.extensions.get::<Option<Caller>>().copied().flatten().map(|caller| caller.0.ip());
+    let (access, user) = match admission.check(&head.headers, head.uri.path(), address).await {
+        Ok(admitted) => admitted,
+        Err(problem) => return problem.into_response(),
+    };
+    if let Some(user) = user {
+        head.extensions.insert(user);
+    } else if !access.allows(&head.method, head.uri.path()) && admission.knocks.is_none() {
+        return Problem::read_only().into_response();
     }
-    let outcome = admission.check(&request);
-    match admission.sign_in(&request, outcome.is_ok()) {
-        // The route checks the user's rights.
-        Some(Ok((access, user))) => {
-            request.extensions_mut().insert(access);
-            request.extensions_mut().insert(user);
-            return next.run(request).await;
-        }
-        Some(Err(problem)) => return problem.into_response(),
-        None => {}
+    head.extensions.insert(access);
+    if head.uri.path().ends_with("/changes") {
+        head.extensions.insert(Readmission { admission, headers: head.headers.clone() });
     }
-    match outcome {
-        Ok(access) if !access.allows(request.method(), request.uri().path()) && admission.knocks.is_none() => {
-            Problem::read_only().into_response()
-        }
-        Ok(access) => {
-            request.extensions_mut().insert(access);
-            next.run(request).await
-        }
-        Err(problem) => problem.into_response(),
-    }
+    next.run(Request::from_parts(head, body)).await
 }
 
 /// The token in an `Authorization` header; case does not matter in the scheme's name.

@@ -62,6 +62,15 @@ impl Problem {
         Problem::new(Kind::UNAUTHORIZED, "send the node's token as 'Authorization: Bearer TOKEN'")
     }
 
+    /// The node has no configured token, and its clients need a password.
+    pub(crate) fn needs_credential() -> Problem {
+        Problem::new(
+            Kind::UNAUTHORIZED,
+            "clients of this node need a credential: send 'Authorization: Bearer TOKEN' with a user's NAME:PASSWORD, or \
+             with the token in the file operator.token of the node's data directory",
+        )
+    }
+
     /// The caller's token is only good for looking.
     pub(crate) fn read_only() -> Problem {
         Problem::new(Kind::READ_ONLY, "this token is read-only; send the node's main token to make changes")

@@ -74,7 +74,14 @@ impl Listener {
         let listener = TcpListener::bind(address).await.map_err(|source| Error::Listen { address, source })?;
         let tokens = [&settings.token, &settings.read_token, &settings.metrics_token];
         let [full, read, metrics] = tokens.map(|token| token.clone().map(Credential::new));
-        Ok(Listener { api, listener, settings, tokens: Tokens { full, read, metrics }, database: None, tls: None })
+        Ok(Listener {
+            api,
+            listener,
+            settings,
+            tokens: Tokens { full, read, metrics, generated: None },
+            database: None,
+            tls: None,
+        })
     }
 
     /// The address on which the listener listens.
@@ -100,6 +107,12 @@ impl Listener {
     /// Adds the routes for records, tables and regions. Without a database, only the node's state can be read.
     pub fn with_database(self, database: Arc<dyn Database>) -> Listener {
         Listener { database: Some(database), ..self }
+    }
+
+    /// Accepts this token with all rights, if no token is configured.
+    pub fn with_generated_token(mut self, token: Option<String>) -> Listener {
+        self.tokens.generated = token.map(Credential::new);
+        self
     }
 
     /// Requires TLS on every connection, unless `tls` is `None`.

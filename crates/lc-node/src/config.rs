@@ -70,6 +70,8 @@ pub struct Config {
     pub notices: lc_db::Notices,
     /// The credential that clients must present with `AUTH`; `None`: no password.
     pub password: Option<lc_db::Credential>,
+    /// Whether Redis and SQL clients must present a certificate.
+    pub requires_client_certificate: bool,
     /// A stamp further ahead than this is refused, ms.
     pub max_offset_ms: u64,
     /// Which writes are followed through all regions; `None`: none.

@@ -366,6 +366,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     task::spawn(removed_voters::watch(node.clone()));
     task::spawn(stuck_leader::watch(node.clone()));
     task::spawn(level::raise(node.clone()));
+    task::spawn_until_stop(node, crate::request::sign_in::publication::run(node.clone()));
 }
 
 /// The answer to nodes that were removed from the cluster and come back.
@@ -380,7 +381,7 @@ pub(crate) fn is_cut_off(node: &Node) -> bool {
 }
 
 /// Whether this node reaches a majority of the group, and the group can commit changes.
-async fn has_majority(node: &Node) -> bool {
+pub(crate) async fn has_majority(node: &Node) -> bool {
     !is_cut_off(node) && node.control_plane.group().read_barrier().await.is_ok()
 }
 

@@ -52,6 +52,7 @@ pub use request::call::{Answered, Asked};
 pub use request::changes;
 pub use request::clients::{ClientExcess, ClientInfo};
 pub use request::connection::{Connection, Unreleased};
+pub use request::sign_in::{Attempt, Protocol, SignIns};
 pub use request::waiting::Hold;
 pub use restored::{Draft, Restored, Target, discard_draft, home_of_lock};
 pub use routing::Locator;

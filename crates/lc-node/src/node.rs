@@ -123,7 +123,7 @@ impl Node {
             member: RwLock::new(member),
             clock: RealClock::new(),
             clients: Clients::new(config.cluster_enabled),
-            access: Default::default(),
+            access: crate::request::access::AccessControl::new(&config),
             audit: control_plane.audit.clone(),
             links: PeerLinks::default(),
             wakeup: Wakeup::default(),

@@ -10,6 +10,7 @@ pub(crate) mod connection;
 pub(crate) mod host;
 pub(crate) mod inbox;
 pub(crate) mod record_access;
+pub(crate) mod sign_in;
 pub(crate) mod slices;
 pub(crate) mod tracking;
 pub(crate) mod turn;

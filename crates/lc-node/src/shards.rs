@@ -38,6 +38,7 @@ use parking_lot::{Mutex, RwLock};
 
 pub(crate) use self::discovery::shard_outage;
 pub use self::discovery::{erasure_obstacle, lasting_map_flaw};
+pub(crate) use admin::lowest_level;
 pub use admin::{AdminHandler, AdminRequest, AdminResponse, ShardProblem, execute_relayed};
 pub(crate) use forwarder::Forwarder;
 pub(crate) use founding::check_records;

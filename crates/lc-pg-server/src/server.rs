@@ -20,7 +20,6 @@ use crate::monitor::Statistics;
 use crate::problems::Problems;
 use crate::restore::Archive;
 use crate::sessions::Sessions;
-use crate::sign_in::NodePassword;
 use crate::temporary_files::NodeFiles;
 use crate::threads::{Origin, Threads};
 
@@ -81,7 +80,6 @@ pub struct SqlServer {
     pub(crate) index_repair: IndexRepair,
     pub(crate) problems: Problems,
     pub(crate) statistics: Statistics,
-    pub(crate) password: NodePassword,
     pub(crate) refused: AtomicU64,
     pub(crate) forwarded_requests: AtomicU64,
     files: NodeFiles,
@@ -111,7 +109,6 @@ impl SqlServer {
             index_repair: IndexRepair::default(),
             problems: Problems::default(),
             statistics: Statistics::default(),
-            password: NodePassword::default(),
             refused: AtomicU64::new(0),
             forwarded_requests: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),

@@ -4,14 +4,14 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_acl::{DEFAULT_USER, Directory, ScramKeys};
-use lc_db::{Credential, Host, UNKNOWN_USER};
+use lc_acl::{Directory, Salt, ScramKeys};
+use lc_db::{Host, UNKNOWN_USER};
 use lc_env::{Random, RealRandom};
+use lc_node::{Attempt, Protocol};
 use lc_pg::{Credentials, Router, Startup, Verifier};
 use lc_policy::sql_table;
 use lc_sql::Session;
 use lc_sql_types::{Result, bail};
-use parking_lot::Mutex;
 use sha2::{Digest, Sha256};
 
 use crate::router::PrimaryRouter;
@@ -36,32 +36,29 @@ pub(crate) struct SignIn {
     pub shard: Option<UnixStream>,
 }
 
-/// The password of the node's configuration as it was last used, and its verifier.
-#[derive(Default)]
-pub(crate) struct NodePassword(Mutex<Option<(String, ScramKeys)>>);
-
-impl NodePassword {
-    fn keys(&self, password: &Credential) -> ScramKeys {
-        let mut known = self.0.lock();
-        known.take_if(|(secret, _)| !password.is(secret.as_bytes()));
-        let derive = |secret: &str| (secret.to_owned(), ScramKeys::derive(DEFAULT_USER, secret.as_bytes()));
-        known.get_or_insert_with(|| password.derive(derive)).1
-    }
-}
-
 impl SignIn {
     pub fn new(server: &Arc<SqlServer>, socket: &Socket, needs_tls: bool) -> SignIn {
         let (server, socket, addresses) = (server.clone(), socket.clone(), socket.addresses());
         SignIn { server, socket, needs_tls, is_operator: false, addresses, region: None, shard: None }
     }
 
-    /// While some users lack verifiers, half of all unknown names seem to lack them too.
-    fn feigns_old_password(&self, directory: &Directory, name: &str) -> bool {
-        let keys = self.server.node.catalogue().session_keys();
-        let is_chosen = keys
-            .first()
-            .is_some_and(|key| Sha256::digest([&key.secret.bytes()[..], name.as_bytes()].concat())[0] < 128);
-        is_chosen && directory.users().values().any(|user| user.scram_keys().is_none())
+    /// The salt and the keys for a SCRAM exchange; `None` if the client has to show its password.
+    fn scram_keys(&self, directory: &Directory, name: &str) -> Option<(Salt, Vec<ScramKeys>)> {
+        let session_keys = self.server.node.catalogue().session_keys();
+        let secret = session_keys.first().map_or(&[0; 32], |key| key.secret.bytes());
+        let new_salt = ScramKeys::salt(secret, name);
+        if directory.user(name).is_some_and(|user| user.on) {
+            let keys = self.server.node.0.sign_ins().scram_keys(directory, name, new_salt)?;
+            return Some((keys.first().map_or(new_salt, |first| first.salt), keys));
+        }
+        // While some users have passwords in an earlier form, some of the unknown names seem to have one too.
+        let (users, dice) = (directory.users(), Sha256::digest([&secret[..], name.as_bytes()].concat()));
+        if dice[0] < 128 && users.iter().any(|(name, user)| user.scram_keys(name).is_none()) {
+            return None;
+        }
+        let has_old_salt =
+            dice[1] < 128 && users.iter().any(|(name, user)| user.salt(name) == Some(ScramKeys::salt_of_name(name)));
+        Some((if has_old_salt { ScramKeys::salt_of_name(name) } else { new_salt }, Vec::new()))
     }
 }
 
@@ -83,39 +80,35 @@ impl lc_pg::Server for SignIn {
             bail!(INVALID_AUTHORIZATION_SPECIFICATION, "this listener requires TLS; connect with sslmode=verify-full");
         }
         // A node that does not have the catalogue yet would take the default user for an open one.
-        let SqlServer { node, runtime, password, .. } = &*self.server;
+        let SqlServer { node, runtime, .. } = &*self.server;
         runtime.block_on(node.check_offered()).map_err(databases::sql_error)?;
         let (node, name) = (node.0.clone(), startup.user.clone());
         let access = node.access();
-        let keys = match access.directory().user(&name).filter(|user| user.on) {
-            Some(user) if user.nopass && !node.has_password() => return Ok(Credentials::None),
-            Some(user) => user.scram_keys().map(|mut keys| {
-                keys.extend(
-                    node.config().password.as_ref().filter(|_| name == DEFAULT_USER).map(|it| password.keys(it)),
-                );
-                keys
+        if node.sign_ins().is_open(access.directory(), &name) {
+            return Ok(Credentials::None);
+        }
+        Ok(match self.scram_keys(access.directory(), &name) {
+            Some((salt, keys)) => Credentials::Scram(Verifier {
+                salt: salt.to_vec(),
+                iterations: ScramKeys::ITERATIONS,
+                keys: keys.iter().map(|it| (it.stored, it.server)).collect(),
             }),
-            None => (!self.feigns_old_password(access.directory(), &name)).then(Vec::new),
-        };
-        Ok(match keys.map(|keys| keys.iter().map(|it| (it.stored, it.server)).collect()) {
-            Some(keys) => {
-                Credentials::Scram(Verifier { salt: ScramKeys::salt(&name), iterations: ScramKeys::ITERATIONS, keys })
-            }
             None => Credentials::Cleartext(Box::new(move |shown| {
-                let is_configured = node.authenticate(name.as_bytes(), shown);
-                node.access()
-                    .directory()
-                    .user(&name)
-                    .is_some_and(|user| (user.has_password(shown) || is_configured) && user.on)
+                node.sign_ins().is_right(node.access().directory(), &name, shown)
             })),
         })
     }
 
-    fn note_refusal(&mut self, startup: &Startup) {
+    fn note_attempt(&mut self, startup: &Startup, is_proven: bool) {
         let node = &self.server.node.0;
-        // An unknown name may be a password in the wrong place.
-        let name = if node.access().directory().user(&startup.user).is_some() { &startup.user } else { UNKNOWN_USER };
-        node.audit_refusal(name, ACTION, lc_db::Error::WrongPass.code());
+        let (access, address) = (node.access(), self.addresses.map(|[client, _]| client.ip()));
+        if !is_proven {
+            // An unknown name may be a password in the wrong place.
+            let name = if access.directory().user(&startup.user).is_some() { &startup.user } else { UNKNOWN_USER };
+            node.audit_refusal(name, ACTION, lc_db::Error::WrongPass.code());
+        }
+        let attempt = Attempt { protocol: Protocol::Sql, address, user: &startup.user };
+        lc_env::pause(node.sign_ins().judge(access.directory(), attempt, || is_proven).1);
     }
 
     fn passes_on(&mut self, startup: &Startup) -> Result<bool> {

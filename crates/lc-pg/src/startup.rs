@@ -30,8 +30,8 @@ pub trait Server {
     fn cancel(&mut self, pid: u32, secret: u32);
     /// How the client must prove who it is. An error refuses the connection.
     fn credentials(&mut self, startup: &Startup) -> Result<Credentials>;
-    /// The client has failed to prove it.
-    fn note_refusal(&mut self, _startup: &Startup) {}
+    /// The client has proven it, or has failed to. It learns the outcome once this returns.
+    fn note_attempt(&mut self, _startup: &Startup, _is_proven: bool) {}
     /// Whether another server is to start an authenticated client's session, with [`serve_authenticated`].
     fn passes_on(&mut self, _startup: &Startup) -> Result<bool> {
         Ok(false)
@@ -160,15 +160,19 @@ impl<'a> Handshake<'a> {
     }
 
     fn authenticate(&mut self, startup: Startup) -> Result<Startup> {
-        let is_proven = match self.server.credentials(&startup)? {
+        let credentials = self.server.credentials(&startup)?;
+        let is_checked = !matches!(credentials, Credentials::None);
+        let is_proven = match credentials {
             Credentials::None => true,
             Credentials::Scram(verifier) => self.scram(&verifier)?,
             Credentials::Cleartext(check) => {
                 self.ask(Authentication::CleartextPassword)?[5..].strip_suffix(&[0]).is_some_and(check)
             }
         };
+        if is_checked {
+            self.server.note_attempt(&startup, is_proven);
+        }
         if !is_proven {
-            self.server.note_refusal(&startup);
             bail!(INVALID_PASSWORD, "password authentication failed for user \"{}\"", startup.user);
         }
         self.replies.add(Authentication::Ok);

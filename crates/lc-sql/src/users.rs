@@ -4,8 +4,7 @@ mod defaults;
 mod grant;
 
 use lc_acl::{
-    DEFAULT_USER, Directory, Edit, EditKind, Grants, PUBLIC_ROLE, Privileges, Securable, SessionSettings,
-    hash_passwords, with_verifiers,
+    DEFAULT_USER, Directory, Edit, EditKind, Grants, PUBLIC_ROLE, Privileges, Securable, SessionSettings, parse_rules,
 };
 use lc_sql_syntax::ast::{self, Access as Statement, Grantee, NamedOption};
 use lc_sql_txn::Format;
@@ -199,7 +198,7 @@ fn create(directory: &Directory, name: &str, is_user: bool, options: &[NamedOpti
     }
     let is_user = is_user || has(options, "login");
     let mut rules = Vec::from_iter(is_user.then(|| "on".to_owned()));
-    rules.extend(rules_of(name, is_user, options)?);
+    rules.extend(rules_of(is_user, options)?);
     Ok(edit(if is_user { EditKind::CreateUser } else { EditKind::CreateRole }, name, rules))
 }
 
@@ -211,7 +210,7 @@ fn alter(
     is_deferred: bool,
 ) -> Result<()> {
     check_exists(directory, name)?;
-    let mut rules = rules_of(name, directory.user(name).is_some(), options)?;
+    let mut rules = rules_of(directory.user(name).is_some(), options)?;
     let demotes = has(options, "nosuperuser");
     let root = directory.user(name).map(|user| &user.rules.root);
     if demotes && root.is_some_and(|root| root.has_all_commands() && root.key_rules() == ["~*"]) {
@@ -234,7 +233,7 @@ fn alter(
     Ok(())
 }
 
-fn rules_of(role: &str, is_user: bool, options: &[NamedOption]) -> Result<Vec<String>> {
+fn rules_of(is_user: bool, options: &[NamedOption]) -> Result<Vec<String>> {
     let mut words = Vec::<String>::new();
     for NamedOption { name, value, pos, .. } in options {
         let refusal =
@@ -259,8 +258,7 @@ fn rules_of(role: &str, is_user: bool, options: &[NamedOption]) -> Result<Vec<St
             _ => return Err(refusal("as an option of a role")),
         }
     }
-    let rules = hash_passwords(&words).map_err(|error| Error::internal(error.to_string()))?;
-    Ok(with_verifiers(role, &words, rules))
+    parse_rules(&words).map_err(|error| Error::internal(error.to_string()))
 }
 
 fn drop_roles(state: &mut State, directory: &Directory, names: &[String], if_exists: bool) -> Result<Vec<Edit>> {

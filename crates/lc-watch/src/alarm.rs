@@ -83,6 +83,8 @@ pub enum Kind {
     Remote,
     /// The node refuses connections at its limit.
     Clients,
+    /// Many sign-ins fail.
+    SignIns,
     /// Many writes of a table lose conflicts.
     Conflicts,
     /// A table's merge function fails.
@@ -170,6 +172,7 @@ impl Kind {
             Kind::Shard => "shard",
             Kind::Remote => "remote",
             Kind::Clients => "clients",
+            Kind::SignIns => "sign-ins",
             Kind::Conflicts => "conflicts",
             Kind::MergeFunction => "merge-function",
             Kind::Erasure => "erasure",

@@ -1,4 +1,4 @@
-//! Alarms about how fast a counter grows: refused clients, conflicts and lost packets.
+//! Alarms about how fast a counter grows: refused clients, failed sign-ins, conflicts and lost packets.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -10,6 +10,7 @@ use crate::rules::Finding;
 #[derive(Debug, Default)]
 pub(crate) struct Rates {
     refused_clients: Counter,
+    failed_sign_ins: Counter,
     conflicts: BTreeMap<String, Counter>,
     /// Sent and lost packets, by peer.
     packets: BTreeMap<u16, (Counter, Counter)>,
@@ -35,6 +36,7 @@ impl Rates {
         self.conflicts.retain(|table, _| reading.conflicts_by_table.contains_key(table));
         self.packets.retain(|node, _| reading.peers.iter().any(|peer| peer.node == *node && peer.is_up));
         let mut found: Vec<Finding> = self.refused_clients(reading).into_iter().collect();
+        found.extend(self.failed_sign_ins(reading));
         for (table, total) in &reading.conflicts_by_table {
             found.extend(self.conflicts(reading, table, *total));
         }
@@ -50,6 +52,15 @@ impl Rates {
             let text = format!("the connection limit is reached: {refused} refused in the last minute");
             let action = "find leaked connections with CLIENT LIST, or raise resp.clients_max and the open file limit";
             Finding::new(Kind::Clients, Severity::Critical, "", text, action)
+        })
+    }
+
+    fn failed_sign_ins(&mut self, reading: &Reading) -> Option<Finding> {
+        let failed = self.failed_sign_ins.increase(reading.now_ms, reading.sign_ins_failed, MINUTE_MS);
+        (failed >= SIGN_INS_PER_MINUTE).then(|| {
+            let text = format!("{failed} sign-ins failed in the last minute");
+            let action = "the node's log names the addresses and users: correct the client's password, or block it";
+            Finding::new(Kind::SignIns, Severity::Warning, "", text, action)
         })
     }
 
@@ -80,6 +91,8 @@ impl Rates {
     }
 }
 
+/// More than a person mistypes.
+const SIGN_INS_PER_MINUTE: u64 = 10;
 const MINUTE_MS: u64 = 60_000;
 const LOSS_WINDOW_MS: u64 = 10_000;
 /// Longer than the window, so that one burst of losses raises no alarm.
@@ -111,6 +124,12 @@ mod tests {
     fn a_refused_client_is_an_alarm_for_a_minute() {
         let lines = news(USUAL, |second, reading| reading.clients_refused = u64::from(second >= 5));
         assert_eq!(lines, ["5 clients begins", "74 clients ends"]);
+    }
+
+    #[test]
+    fn guessing_is_an_alarm_and_an_occasional_typo_is_not() {
+        assert_eq!(news(USUAL, |second, reading| reading.sign_ins_failed = second / 10), [""; 0]);
+        assert_eq!(news(USUAL, |second, reading| reading.sign_ins_failed = second), ["10 sign-ins begins"]);
     }
 
     #[test]

@@ -106,6 +106,8 @@ pub struct Reading {
     pub routing: crate::RoutingProblems,
     /// Connections refused at the connection limit since start.
     pub clients_refused: u64,
+    /// Failed sign-ins since start.
+    pub sign_ins_failed: u64,
     /// For every table, the writes that have lost a conflict.
     pub conflicts_by_table: BTreeMap<String, u64>,
     /// This node's values of the settings that should be equal on all nodes.

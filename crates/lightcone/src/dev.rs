@@ -7,6 +7,7 @@ pub(crate) mod fault;
 mod faults;
 mod frontends;
 mod link_ports;
+mod node_api;
 mod orders;
 mod plan;
 mod relay;

@@ -9,6 +9,7 @@ pub(crate) mod listeners;
 pub(crate) mod logging;
 pub(crate) mod metrics;
 pub(crate) mod open_files;
+pub(crate) mod operator_token;
 pub(crate) mod readiness;
 pub(crate) mod reload;
 mod spare;
@@ -34,6 +35,7 @@ use alarms::Watcher;
 use archiver::Archiver;
 use config::{Config, HttpConfig, RespConfig, TlsFiles};
 use listeners::Operated;
+use readiness::Announcement;
 use reload::{LinkCertificate, ListenerCertificate, Reloads, Secret, Source};
 use startup::Prepared;
 use traces::Exporter;
@@ -44,7 +46,7 @@ pub async fn run(options: &ServerOptions) -> Result<(), Error> {
 }
 
 /// Like [`run`], and prints the announcement once the node serves clients.
-pub async fn run_and_announce(options: &ServerOptions, announcement: Option<String>) -> Result<(), Error> {
+pub async fn run_and_announce(options: &ServerOptions, announcement: Option<Announcement>) -> Result<(), Error> {
     lc_alloc::release_in_background();
     // Installed first, so that SIGHUP does not end a node that is still starting.
     let hangups = stop_signal::hangups()?;
@@ -72,16 +74,14 @@ pub async fn run_and_announce(options: &ServerOptions, announcement: Option<Stri
     let resp_listener = open_resp(&resp, resp_tls).await?;
     let http_listener = open_http(&http, http_tls).await?;
     let dns_listener = dns.as_ref().map(dns::Dns::bind).transpose()?;
-    let token = secret("http token", http.token_file.as_deref(), http_listener.token());
-    let read_token = secret("http read token", http.read_token_file.as_deref(), http_listener.read_token());
-    let metrics_token = secret("http metrics token", http.metrics_token_file.as_deref(), http_listener.metrics_token());
     let node = Node::start(node).await?;
+    let http_listener = http_listener.with_generated_token(operator_token::of_node(&http, &node.config().data_dir));
     lc_node::growth::set_server_settings(&node, archive_settings, sql.listen.is_some());
     node.set_listeners(resp.listen, http.listen);
     node.set_cluster_listener(resp.cluster_listen.unwrap_or(resp.listen));
     dns.as_ref().zip(dns_listener).map(|(dns, listener)| dns.start(listener, &node)).transpose()?;
     let of_links: Box<dyn Source> = Box::new(LinkCertificate(node.clone()));
-    let read = certificates.into_iter().chain([password, token, read_token, metrics_token, Some(of_links)]);
+    let read = certificates.into_iter().chain([password]).chain(tokens(&http, &http_listener)).chain([Some(of_links)]);
     let reloads = Reloads::new(read.flatten().collect());
     tokio::spawn(reloads.clone().run(hangups));
     logging::tell_of_start(&node, resp.listen, http.listen);
@@ -115,6 +115,7 @@ pub async fn run_and_announce(options: &ServerOptions, announcement: Option<Stri
 }
 
 async fn wait_until_startable(file: &Path, config: Config) -> Result<Config, Error> {
+    startup::check_is_restored(file, &config)?;
     encryption::wait_for_credentials(&config).await;
     spare::stand_by(file, config).await
 }
@@ -191,6 +192,14 @@ async fn open_http(config: &HttpConfig, tls: Option<ListenerTls>) -> Result<lc_h
 
 fn certificate(name: &'static str, files: Option<&TlsFiles>, tls: Option<&ListenerTls>) -> Option<Box<dyn Source>> {
     Some(Box::new(ListenerCertificate { name, files: files?.clone(), tls: tls?.clone() }))
+}
+
+fn tokens(http: &HttpConfig, listener: &lc_http::Listener) -> [Option<Box<dyn Source>>; 3] {
+    [
+        secret("http token", http.token_file.as_deref(), listener.token()),
+        secret("http read token", http.read_token_file.as_deref(), listener.read_token()),
+        secret("http metrics token", http.metrics_token_file.as_deref(), listener.metrics_token()),
+    ]
 }
 
 fn secret(name: &'static str, file: Option<&Path>, in_use: Option<Credential>) -> Option<Box<dyn Source>> {

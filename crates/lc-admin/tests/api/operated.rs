@@ -99,6 +99,7 @@ fn config(directory: &Path) -> Config {
         cluster_enabled: false,
         notices: Notices::default(),
         password: None,
+        requires_client_certificate: false,
         max_offset_ms: 60_000,
         traces: None,
         emulation: false,

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use lc_core::Level;
+use lc_acl::ScramKeys;
+use lc_core::{Level, NodeId};
 
 use super::{Catalogue, Done};
-use crate::{Access, AccessChange, Audit, Outcome, Refused};
+use crate::{Access, AccessChange, Audit, NodePassword, Outcome, Refused};
 
 impl Catalogue {
     /// Users, roles and the audit log's settings.
@@ -18,7 +19,7 @@ impl Catalogue {
             return Err(refused("users and the audit log need every node to run a release that supports them"));
         }
         if self.level() < change.level() {
-            return Err(refused("right:gateway needs every node to run a release that supports it"));
+            return Err(refused("this rule needs every node to run a release that supports it"));
         }
         let mut after = self.access.clone();
         match change {
@@ -29,7 +30,11 @@ impl Catalogue {
                     .flat_map(|rule| rule.split(' '))
                     .try_for_each(|rule| self.check_place_rule(rule))?;
                 after.directory = after.directory.apply(change, *is_admin).map_err(refused)?;
+                if let Some(is_replaced) = change.replaces_node_passwords() {
+                    after.node_passwords.values_mut().for_each(|password| password.is_replaced = is_replaced);
+                }
             }
+            AccessChange::NodePassword { node, keys } => return Ok(self.set_node_password(*node, *keys)),
             AccessChange::Audit(audit) if !(1..=RETAIN_DAYS_MAX).contains(&audit.retain_days) => {
                 return Err(refused(format!("retain_days = {}: must be 1 to {RETAIN_DAYS_MAX}", audit.retain_days)));
             }
@@ -42,6 +47,18 @@ impl Catalogue {
         self.access = after;
         self.restored.iter_mut().for_each(|restored| restored.has_own_access |= changed);
         Ok(Done { changed, outcome: Outcome::Noted })
+    }
+
+    /// The password of a removed node stays until this is called, so that a removal never opens the other nodes.
+    fn set_node_password(&mut self, node: u16, keys: Option<ScramKeys>) -> Done {
+        let mut after = self.access.node_passwords.clone();
+        // A new node may have a copy of a file whose password was replaced.
+        let is_replaced = after.values().any(|known| known.is_replaced && Some(known.keys) == keys);
+        after.retain(|id, _| *id != node && self.node(NodeId(*id)).is_some_and(crate::Node::is_active));
+        after.extend(keys.map(|keys| (node, NodePassword { keys, is_replaced })));
+        let changed = after != self.access.node_passwords;
+        self.access.node_passwords = after;
+        Done { changed, outcome: Outcome::Noted }
     }
 
     /// Refuses a rule that names an unknown region or jurisdiction.
@@ -70,7 +87,7 @@ const RETAIN_DAYS_MAX: u32 = 36_500;
 
 #[cfg(test)]
 mod tests {
-    use lc_acl::UserChange;
+    use lc_acl::{ScramKeys, UserChange};
     use lc_core::{Level, NodeId};
 
     use crate::catalogue::testing::{apply, three_regions};
@@ -79,6 +96,34 @@ mod tests {
     fn set(rule: &str) -> Change {
         let change = UserChange::SetUser { name: "ann".to_owned(), rules: vec!["on".to_owned(), rule.to_owned()] };
         Change::Access(AccessChange::Users { change, is_admin: true })
+    }
+
+    #[test]
+    fn a_reset_of_the_default_user_replaces_node_passwords_until_their_files_change() {
+        let mut catalogue = three_regions();
+        let [old, new] = [b"old", b"new"].map(|password| Some(ScramKeys::derive([1; 16], password)));
+        let publish = |node, keys| Change::Access(AccessChange::NodePassword { node, keys });
+        let of_default = |rule: &str| {
+            let change = UserChange::SetUser { name: "default".to_owned(), rules: vec![rule.to_owned()] };
+            Change::Access(AccessChange::Users { change, is_admin: true })
+        };
+        assert!(apply(&mut catalogue, 20, publish(1, old)).is_err());
+        let nodes = [1, 2, 3].map(NodeId).to_vec();
+        apply(&mut catalogue, 21, Change::Level { level: Level::SAFE_DEFAULTS.0, nodes }).unwrap();
+        for (change, replaced) in [
+            (publish(1, old), &[false][..]),
+            (set("resetpass"), &[false]),
+            (of_default("resetpass"), &[true]),
+            (publish(2, old), &[true, true]),
+            (publish(1, new), &[false, true]),
+            (of_default("nopass"), &[false, false]),
+            (publish(2, None), &[false]),
+        ] {
+            apply(&mut catalogue, 22, change).unwrap();
+            assert_eq!(Vec::from_iter(catalogue.access().node_passwords.values().map(|it| it.is_replaced)), replaced);
+            assert_eq!(Catalogue::restore(&catalogue.snapshot()).as_ref(), Ok(&catalogue));
+        }
+        assert!(catalogue.backup_parts().access.node_passwords.is_empty());
     }
 
     #[test]

@@ -8,9 +8,9 @@ use super::{Catalogue, Cluster};
 use crate::{Access, Database, Erasure, Provenance, Report, SessionKeys, Setup, Traffic};
 
 /// What a backup or an archive takes from the catalogue, besides [`Catalogue::tables`].
-pub struct BackupParts<'a> {
-    /// Users, roles and the audit log's settings.
-    pub access: &'a Access,
+pub struct BackupParts {
+    /// Users, roles and the audit log's settings. The nodes' passwords belong to their configuration.
+    pub access: Access,
     /// Services, DNS records, reports and databases; empty below level 14.
     pub setup: Setup,
     /// The cluster's identity and history; `None` below level 14.
@@ -39,7 +39,7 @@ pub struct SharedParts<'a> {
 
 impl Catalogue {
     /// The parts for a backup.
-    pub fn backup_parts(&self) -> BackupParts<'_> {
+    pub fn backup_parts(&self) -> BackupParts {
         let Catalogue {
             access,
             traffic,
@@ -71,7 +71,7 @@ impl Catalogue {
             versions_bytes: _,
         } = self;
         BackupParts {
-            access,
+            access: Access { node_passwords: BTreeMap::new(), ..access.clone() },
             setup: Setup::of(self.level(), traffic, reports, databases),
             provenance: self.provenance(),
         }

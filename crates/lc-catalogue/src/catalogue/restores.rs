@@ -164,7 +164,7 @@ impl Catalogue {
         // A restored data directory has this level, and a node links only with releases that can read its records.
         after.level = after.level.max(command.change.level().0);
         let first = || Restored {
-            has_own_access: !self.access.is_empty(),
+            has_own_access: self.access.is_configured(),
             has_own_setup: !self.setup().is_empty(),
             ..Restored::default()
         };
@@ -218,10 +218,11 @@ impl Catalogue {
         if has_copy || edition < known || self.restored.as_ref().is_some_and(|restored| restored.has_own_access) {
             return;
         }
-        let (is_newer, Access { directory, audit }) = (self.restored_edition() > known, &restore.access);
+        let (is_newer, Access { directory, audit, node_passwords: _ }) =
+            (self.restored_edition() > known, &restore.access);
         let access = self.restored_parts().access;
         if is_newer {
-            *access = Access::default();
+            *access = Access { node_passwords: std::mem::take(&mut access.node_passwords), ..Access::default() };
         }
         access.directory.add_missing(directory);
         access.audit = access.audit.take().or_else(|| audit.clone());

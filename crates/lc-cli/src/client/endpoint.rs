@@ -225,7 +225,7 @@ fn wrong_token(file: &Path, node: &str) -> String {
         }
         format!(
             "{node} rejected the token; the correct token is in the file that `http.token_file` names in that \
-             node's node.toml"
+             node's node.toml, or else in operator.token in its data directory"
         )
     })
 }

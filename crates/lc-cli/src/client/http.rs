@@ -54,6 +54,11 @@ impl Target {
         Target { host: "127.0.0.1".to_owned(), port, tls: None, token: None, shard: None }
     }
 
+    /// The same target, with this token for its requests.
+    pub fn with_token(self, token: Option<String>) -> Target {
+        Target { token, ..self }
+    }
+
     /// Parses `http://HOST:PORT` or `https://HOST:PORT`; the latter needs a trusted authority. `option` names the URL in messages.
     pub fn parse(option: &str, url: &str, trust: Trust<'_>, token: Option<String>) -> Result<Target, Error> {
         let wrong = |why: &str| {

@@ -1,13 +1,13 @@
 use std::collections::BTreeSet;
 
-use lc_acl::{Directory, UserChange, hash_passwords};
+use lc_acl::{Directory, UserChange, parse_rules};
 
 use super::{ALWAYS_ALLOWED, Principal, check_command_rules, keys};
 use crate::testing::{Replica, show, words};
 use crate::{COMMANDS, Conditional, find};
 
 fn rules(text: &str) -> Vec<String> {
-    hash_passwords(&text.split(' ').collect::<Vec<_>>()).unwrap()
+    parse_rules(&text.split(' ').collect::<Vec<_>>()).unwrap()
 }
 
 /// The user ann on a node in oslo, which is in the EEA.

@@ -55,10 +55,7 @@ impl Session {
     pub(crate) fn sign_in(&mut self, host: &dyn Host, user: &[u8], password: &[u8]) -> Result<(), Error> {
         let (policy, name) = (host.access(), std::str::from_utf8(user).unwrap_or_default());
         let account = policy.directory().user(name);
-        let is_right = account.is_some_and(|account| {
-            let is_open = account.nopass && !host.has_password();
-            (account.has_password(password) || is_open || host.authenticate(user, password)) && account.on
-        });
+        let is_right = host.authenticate(self.id, name, password);
         let outcome = if is_right { policy.principal(name).check_enabled() } else { Err(Error::WrongPass) };
         match &outcome {
             Ok(()) => {

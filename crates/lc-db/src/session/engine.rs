@@ -25,12 +25,8 @@ pub trait Host {
     fn reset_statistics(&self);
     /// Whether a client must authenticate.
     fn password_required(&self) -> bool;
-    /// Whether the node has a password of its own.
-    fn has_password(&self) -> bool {
-        self.password_required()
-    }
-    /// Whether this is the default user with the node's own password.
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool;
+    /// Whether this password signs the user in. The node counts a failure, and delays the connection's next reply.
+    fn authenticate(&self, client: u64, user: &str, password: &[u8]) -> bool;
     /// The users, and the audit log's settings.
     fn access(&self) -> Arc<crate::AccessPolicy> {
         Arc::default()

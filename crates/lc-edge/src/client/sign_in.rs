@@ -2,6 +2,7 @@
 //! the user's forwarded commands.
 
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use lc_db::Error;
@@ -53,9 +54,7 @@ impl Connection<'_> {
             if self.edge.settings.user.is_some() {
                 return Err(Error::Raised(ONLY_NAMED.to_owned()));
             }
-            if self.edge.password.as_ref().is_some_and(|right| !right.is(password)) {
-                return Err(Error::WrongPass);
-            }
+            self.check_password(password)?;
             if self.login.take().is_some() {
                 self.forwarding.replace_connection(None);
             }
@@ -67,6 +66,21 @@ impl Connection<'_> {
         self.is_authenticated = true;
         self.adopt_login();
         Ok(())
+    }
+
+    /// The edge's own password is that of its node, so guessing it here must be as slow as there.
+    fn check_password(&mut self, shown: &[u8]) -> Result<(), Error> {
+        let (address, now) = (Some(self.address), Duration::from_millis(self.edge.now_ms().unsigned_abs()));
+        if self.edge.password.as_ref().is_none_or(|right| right.is(shown)) {
+            self.sign_in_delay = self.edge.throttle.lock().delay_of_success(address, now);
+            return Ok(());
+        }
+        let penalty = self.edge.throttle.lock().fail(address, now);
+        if let Some(failures) = penalty.logged_count {
+            tracing::warn!(from = %self.address, failures, "a sign-in has failed");
+        }
+        self.sign_in_delay = penalty.delay;
+        Err(Error::WrongPass)
     }
 }
 

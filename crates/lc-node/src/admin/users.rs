@@ -1,6 +1,6 @@
 //! Lists and changes users and roles.
 
-use lc_acl::{UserChange, hash_passwords, hex, with_verifiers};
+use lc_acl::{Hashing, UserChange, hex, parse_rules};
 use lc_api::users::{Deleted, Role, SetRole, SetUser, User, Users};
 use lc_catalogue::{AccessChange, Change};
 use lc_core::Level;
@@ -40,8 +40,7 @@ impl Node {
             hex(&bytes)
         });
         request.rules.extend(password.iter().map(|password| format!(">{password}")));
-        let rules = with_verifiers(name, &request.rules, prepared(&request.rules)?);
-        let change = UserChange::SetUser { name: name.to_owned(), rules };
+        let change = UserChange::SetUser { name: name.to_owned(), rules: prepared(&request.rules)? };
         self.change_access(by, AccessChange::Users { change, is_admin: true }).await?;
         let user = self.users().users.into_iter().find(|user| user.name == name);
         Ok(User { password, ..user.ok_or_else(not_applied_here)? })
@@ -86,31 +85,52 @@ impl Node {
     }
 
     /// Proposes a change, and waits until it is in force on every reachable node. Returns whether it changed anything.
-    pub(crate) async fn change_access(&self, by: &str, mut change: AccessChange) -> Result<bool, Refusal> {
+    pub(crate) async fn change_access(&self, by: &str, change: AccessChange) -> Result<bool, Refusal> {
         if !self.reaches_level(Level::CONSENSUS).await {
             return Err(Refusal::unavailable(
                 "users and the audit log need every node to run a release that supports them",
             ));
-        }
-        // Other shards copy the users, and may be at an earlier level.
-        if let AccessChange::Users { change, .. } = &mut change
-            && (self.tables().level() < Level::LIFECYCLE || self.shard().is_some())
-        {
-            change.remove_verifiers();
         }
         if !self.reaches_level(change.level()).await {
             return Err(Refusal::unavailable(
                 "a rule for gateways, databases or SQL needs every node to run a release that supports it",
             ));
         }
-        let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), Change::Access(change)).await?;
+        // A refused command would stay in every node's Raft log, and may have a password in the wrong place.
+        let change = match self.checked(change.clone()) {
+            Err(_) if crate::control_plane::has_majority(self).await => self.checked(change)?,
+            outcome => outcome?,
+        };
+        let answer = self.control_plane.propose(self.right_ms(), by.to_owned(), change).await?;
         tokio::join!(self.control_plane.wait_for(answer.version), wait_for_version(self, answer.version));
         Ok(answer.changed)
+    }
+
+    /// The change with its passwords hashed, if this node's copy of the catalogue accepts it.
+    fn checked(&self, mut change: AccessChange) -> Result<Change, Refusal> {
+        if let AccessChange::Users { change, .. } = &mut change {
+            self.hash_passwords(change)?;
+        }
+        let change = Change::Access(change);
+        self.preview(&change)?;
+        Ok(change)
+    }
+
+    /// Replaces passwords by the safest form that every node can read. Other shards copy the users.
+    pub(crate) fn hash_passwords(&self, change: &mut UserChange) -> Result<(), Refusal> {
+        let (catalogue, level) = (self.control_plane.catalogue(), crate::shards::lowest_level(self));
+        let session_keys = catalogue.session_keys();
+        let hashing = match session_keys.first() {
+            Some(key) if level >= Level::SAFE_DEFAULTS => Hashing::Salted { secret: key.secret.bytes() },
+            _ if level >= Level::LIFECYCLE && self.shard().is_none() => Hashing::WithVerifier,
+            _ => Hashing::Unsalted,
+        };
+        crate::run_blocking(|| change.hash_passwords(&catalogue.access().directory, hashing)).map_err(Refusal::invalid)
     }
 }
 
 fn prepared(rules: &[String]) -> Result<Vec<String>, Refusal> {
-    let rules = hash_passwords(rules).and_then(|rules| check_command_rules(&rules).map(|()| rules));
+    let rules = parse_rules(rules).and_then(|rules| check_command_rules(&rules).map(|()| rules));
     rules.map_err(Refusal::invalid)
 }
 

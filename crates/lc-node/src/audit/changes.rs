@@ -107,6 +107,9 @@ fn describe(change: &Change, after: &Catalogue) -> Option<String> {
             }
         },
         Change::Access(AccessChange::Users { change, .. }) => change.describe(),
+        Change::Access(AccessChange::NodePassword { node, keys }) => {
+            format!("{} the password of node {node}", if keys.is_some() { "set" } else { "remove" })
+        }
         Change::Access(AccessChange::Audit(audit)) if audit.enabled => {
             let keys = if audit.keys { "with" } else { "without" };
             format!("enable the audit log, {keys} key fingerprints; keep it for {} days", audit.retain_days)

@@ -70,7 +70,7 @@ impl RestoredTables {
     /// The users that are in force on this node. Restored records must never be open to an unrestricted default user.
     pub(crate) fn access_or_that_of<'a>(&'a self, catalogue: &'a Catalogue) -> &'a Access {
         let is_declared = self.is_declared_in(catalogue);
-        if is_declared || !catalogue.access().is_empty() { catalogue.access() } else { &self.restore.access }
+        if is_declared || catalogue.access().is_configured() { catalogue.access() } else { &self.restore.access }
     }
 
     /// Why the node has not declared the tables yet.
@@ -223,7 +223,7 @@ fn parts(restore: &Restore) -> Vec<Restore> {
     let of_all = Restore { incarnations: incarnations.clone(), origin: origin.clone(), ..Restore::default() };
     let common = Restore { replaces: replaces.clone(), ..of_all.clone() };
     let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
-    let users = users.map(|directory| Restore { access: Access { directory, audit: None }, ..of_all.clone() });
+    let users = users.map(|directory| Restore { access: Access { directory, ..Access::default() }, ..of_all.clone() });
     let audit = Access { audit: access.audit.clone(), ..Access::default() };
     let tables = batches(tables).into_iter().map(|(names, tables)| {
         let origin = origin.clone().map(|origin| Origin { table_names: Some(names), ..origin });

@@ -6,25 +6,46 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use lc_acl::{DEFAULT_USER, Right};
 use lc_catalogue::Catalogue;
-use lc_db::{AccessPolicy, Audited, Error, UNKNOWN_USER};
+use lc_db::{AccessPolicy, Audited, Host};
 use parking_lot::{Mutex, RwLock};
 
-use crate::Node;
+use crate::{Config, Node, SignIns};
 
 /// The policy in force, and what it was built from.
-#[derive(Default)]
 pub(crate) struct AccessControl {
+    sign_ins: SignIns,
     policy: RwLock<Arc<AccessPolicy>>,
     /// Copies of the policy's epoch and of `!is_open()`, which every command or batch reads.
     pub epoch: AtomicU64,
     pub needs_sign_in: AtomicBool,
     /// Grows after each change of permissions. Edges then discard their copies.
     pub users_version: AtomicU64,
+    /// Whether the catalogue has named this node, and so has had the cluster's users.
+    has_had_place: AtomicBool,
     /// The region's jurisdictions and the denied users. The lock also orders replacements of the policy.
     inputs: Mutex<(BTreeSet<String>, BTreeSet<String>)>,
 }
 
+/// The node has begun to demand a password.
+#[derive(Clone, Copy)]
+struct Closure {
+    /// Whether it has only now learned of the password, and so may have accepted any other one.
+    is_newcomer: bool,
+}
+
 impl AccessControl {
+    pub(crate) fn new(config: &Config) -> AccessControl {
+        AccessControl {
+            sign_ins: SignIns::new(config),
+            policy: RwLock::default(),
+            epoch: AtomicU64::new(0),
+            needs_sign_in: AtomicBool::new(false),
+            users_version: AtomicU64::new(0),
+            has_had_place: AtomicBool::new(false),
+            inputs: Mutex::default(),
+        }
+    }
+
     pub(crate) fn policy(&self) -> Arc<AccessPolicy> {
         self.policy.read().clone()
     }
@@ -37,12 +58,15 @@ impl Node {
         let (catalogue, earlier) = (self.control_plane.catalogue(), self.access.policy());
         let access = self.control_plane.restored.access_or_that_of(&catalogue);
         self.audit.follow(&catalogue, &self.config.region);
-        if earlier.epoch == 0 && access.directory.is_empty() && access.active_audit().is_none() {
+        let was_open = !self.password_required();
+        let is_newcomer = !self.access.has_had_place.swap(self.control_plane.has_place(&catalogue), Ordering::SeqCst);
+        let has_closed = self.sign_ins().follow(catalogue.access().node_passwords.values().copied().collect());
+        if earlier.epoch == 0 && !has_closed && access.directory.is_empty() && access.active_audit().is_none() {
             return;
         }
         let now = (self.jurisdictions_in(&catalogue), self.denied_users().unwrap_or_else(|| inputs.1.clone()));
         let audited = access.active_audit().map(|audit| Audited { tables: self.tables(), keys: audit.keys });
-        let same_users = earlier.epoch > 0 && *earlier.directory() == access.directory && *inputs == now;
+        let same_users = earlier.epoch > 0 && !has_closed && *earlier.directory() == access.directory && *inputs == now;
         let identity = |audited: &Option<Audited>| audited.as_ref().map(|it| (Arc::as_ptr(&it.tables), it.keys));
         if same_users && identity(&audited) == identity(&earlier.audited) {
             return;
@@ -58,7 +82,8 @@ impl Node {
         self.access.epoch.store(policy.epoch, Ordering::SeqCst);
         if !same_users {
             self.access.users_version.fetch_add(1, Ordering::SeqCst);
-            self.close_revoked(&earlier, &policy);
+            let closure = (was_open && self.password_required()).then_some(Closure { is_newcomer });
+            self.close_revoked(&earlier, &policy, closure);
         }
     }
 
@@ -78,34 +103,24 @@ impl Node {
 
     /// Closes the connections that would go on getting data without a command that could be refused, and those of users
     /// who can no longer sign in.
-    fn close_revoked(&self, earlier: &AccessPolicy, policy: &AccessPolicy) {
+    fn close_revoked(&self, earlier: &AccessPolicy, policy: &AccessPolicy, closure: Option<Closure>) {
         for client in self.clients.all().iter().filter(|client| client.is_redis()) {
             let user = client.user.lock().clone();
             let name = user.as_deref().unwrap_or(DEFAULT_USER);
             let (before, after) = (earlier.principal(name), policy.principal(name));
             let is_barred = before.check_enabled().is_ok() && after.check_enabled().is_err();
             let is_passive = client.receives_unasked.load(Ordering::SeqCst);
+            let lacks_password = closure.is_some_and(|it| if user.is_some() { it.is_newcomer } else { is_passive });
             // A connection without a user may be about to sign in.
-            if is_barred && user.is_some() || is_passive && after.is_narrower_than(&before) {
+            if lacks_password || is_barred && user.is_some() || is_passive && after.is_narrower_than(&before) {
                 self.clients.kill(client.id);
             }
         }
     }
 
-    /// Whether the cluster has any user or role besides the initial default user.
-    pub fn has_users(&self) -> bool {
-        !self.access.policy().directory().is_empty()
-    }
-
-    /// Verifies a user's password for the HTTP API. The default user is refused: its password is for Redis clients.
-    pub fn sign_in(&self, name: &str, password: &str) -> Result<(), Error> {
-        let policy = self.access.policy();
-        let user = policy.directory().user(name);
-        let is_right =
-            user.is_some_and(|user| user.has_password(password.as_bytes()) && user.on && name != DEFAULT_USER);
-        let outcome = if is_right { policy.principal(name).check_enabled() } else { Err(Error::WrongPass) };
-        let name = if user.is_some() { name } else { UNKNOWN_USER };
-        outcome.inspect_err(|error| self.audit_refusal(name, "HTTP sign-in", error.code()))
+    /// The check of passwords.
+    pub fn sign_ins(&self) -> &SignIns {
+        &self.access.sign_ins
     }
 
     /// Whether a user has a right in the admin API on this node.

@@ -125,6 +125,8 @@ pub(crate) struct Client {
     database: AtomicU8,
     /// Whether its command waits for an element.
     pub is_blocked: AtomicBool,
+    /// How long its next reply and its next command must wait because of a sign-in.
+    pub sign_in_delay_ms: AtomicU64,
     /// Whether `CLIENT PAUSE` holds its command back. `CLIENT UNBLOCK` does not end that wait.
     pub is_paused: AtomicBool,
     /// How `CLIENT UNBLOCK` has ended that wait: [`NOT_UNBLOCKED`], [`WITH_ERROR`] or [`AS_TIMEOUT`].
@@ -289,6 +291,18 @@ impl Client {
 
     pub(crate) fn address(&self) -> &str {
         &self.info.address
+    }
+
+    /// Whether the client has yet to wait because of a sign-in.
+    #[inline]
+    pub(crate) fn is_delayed(&self) -> bool {
+        self.sign_in_delay_ms.load(Ordering::Relaxed) > 0
+    }
+
+    /// Waits for that delay. If the future is dropped, the next call waits for all of it again.
+    pub(crate) async fn wait_after_sign_in(&self) {
+        tokio::time::sleep(Duration::from_millis(self.sign_in_delay_ms.load(Ordering::Relaxed))).await;
+        self.sign_in_delay_ms.store(0, Ordering::Relaxed);
     }
 
     /// Whether the client is connected to the Redis listener.

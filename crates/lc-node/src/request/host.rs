@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use lc_db::{Error, Host, Invalidations, Message, Notices, Topic, Tracker, TrackingOptions};
 
-use crate::Node;
+use crate::{Attempt, Node, Protocol};
 
 impl Node {
     /// Whether clients in cluster mode are answered.
@@ -115,11 +115,7 @@ impl Host for Node {
     }
 
     fn password_required(&self) -> bool {
-        self.has_password() || self.access.needs_sign_in.load(Ordering::Acquire)
-    }
-
-    fn has_password(&self) -> bool {
-        self.config.password.is_some()
+        self.sign_ins().has_password() || self.access.needs_sign_in.load(Ordering::Acquire)
     }
 
     fn access(&self) -> Arc<lc_db::AccessPolicy> {
@@ -149,8 +145,19 @@ impl Host for Node {
         Ok(())
     }
 
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool {
-        self.config.password.as_ref().is_some_and(|right| right.is(password)) && user == b"default"
+    fn authenticate(&self, client: u64, user: &str, password: &[u8]) -> bool {
+        let (client, policy) = (self.clients.of(client), self.access.policy());
+        let (sign_ins, directory) = (self.sign_ins(), policy.directory());
+        let address = client.as_ref().and_then(|client| client.address().parse::<SocketAddr>().ok());
+        let attempt = Attempt { protocol: Protocol::Redis, address: address.map(|address| address.ip()), user };
+        // A transaction could try many passwords before its one reply is delayed.
+        let may_try = client.as_ref().is_none_or(|client| !client.is_delayed());
+        let check = || may_try && (sign_ins.is_open(directory, user) || sign_ins.is_right(directory, user, password));
+        let (is_right, delay) = sign_ins.judge(directory, attempt, check);
+        if let Some(client) = client {
+            client.sign_in_delay_ms.fetch_max(delay.as_millis() as u64, Ordering::Relaxed);
+        }
+        is_right
     }
 
     fn clients(&self) -> Vec<(u64, String)> {

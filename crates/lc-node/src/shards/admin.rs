@@ -225,7 +225,7 @@ pub async fn execute_relayed(node: &Node, request: AdminRequest) -> Option<Admin
 }
 
 /// The lowest format level of this shard and of those that respond.
-pub(super) fn lowest_level(node: &Node) -> Level {
+pub(crate) fn lowest_level(node: &Node) -> Level {
     let (own, map) = (node.tables().level(), node.shards.map.read());
     let level_of = |&number: &u16| map.nodes(number).filter_map(|it| Some(Level(map.live(number, it)?.level))).max();
     map.shards.keys().filter_map(level_of).fold(own, Level::min)

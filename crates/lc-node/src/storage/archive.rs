@@ -260,7 +260,6 @@ impl State {
     pub fn definitions(&self) -> Definitions {
         let (tables, discards) = (TableList::of(&self.tables), Discards::of(self.tables.homes()));
         let lc_catalogue::BackupParts { access, setup, provenance } = self.catalogue.backup_parts();
-        let access = access.clone();
         let legacy_numbering = Numbering::of_process() == Numbering::Legacy;
         let provenance = provenance.filter(|_| self.tables.level() >= Level::LIFECYCLE);
         let mut nodes = BTreeMap::new();

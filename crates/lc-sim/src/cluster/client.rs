@@ -274,7 +274,7 @@ impl Host for Client<'_> {
     fn password_required(&self) -> bool {
         false
     }
-    fn authenticate(&self, _user: &[u8], _password: &[u8]) -> bool {
+    fn authenticate(&self, _client: u64, _user: &str, _password: &[u8]) -> bool {
         false
     }
     fn clients(&self) -> Vec<(u64, String)> {

@@ -18,6 +18,7 @@ use crate::cli::JoinOptions;
 use crate::client::endpoint::{NextSteps, NodeEndpoint, first_line};
 use crate::client::http::Trust;
 use crate::output::terminal;
+use crate::server::startup::TABLES_TO_RESTORE;
 
 /// Joins and prints the next steps.
 pub async fn run(options: JoinOptions) -> Result<(), Error> {
@@ -52,7 +53,10 @@ async fn join(options: &JoinOptions) -> Result<String, Error> {
     let key = admitted.remote.as_ref().map(|remote| (answer::BUNDLE_KEY, remote.key.as_str()));
     settings.more_toml =
         admitted.remote.as_ref().map(|remote| answer::remote_toml(remote.delay_ms)).unwrap_or_default();
-    let path = new_node::fill(directory, &settings, &admitted.member(&from), &credentials, key.as_slice());
+    let tables = admitted.tables_to_restore.join(", ");
+    let more =
+        Vec::from_iter(key.into_iter().chain((!tables.is_empty()).then_some((TABLES_TO_RESTORE, tables.as_str()))));
+    let path = new_node::fill(directory, &settings, &admitted.member(&from), &credentials, &more);
     attempt.end();
     let path = path.map_err(after_admission)?;
     if let Some(warning) = unnamed(&settings, &admitted.certificate)? {

@@ -44,7 +44,7 @@ pub fn fill(
     }
     let authority = settings.listeners.http_is_open().then(|| path.join("authority.pem"));
     let token = document.has("http", "token_file", HTTP_TOKEN).then(|| path.join(HTTP_TOKEN));
-    let operator = operator::script(&settings.url(), authority.as_deref(), token.as_deref());
+    let operator = operator::script(&settings.url(), authority.as_deref(), token.as_deref(), &path.join(DATA));
     // Invited machines know only the authority's fingerprint, so the listeners present the authority's certificate along with the node's own.
     let shown = format!("{}{}", credentials.certificate, credentials.authority);
     let mut files = vec![

@@ -10,11 +10,13 @@ mod password;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
 
+use self::connections::Password;
 use self::options::StartOptions;
 use super::cluster;
 use super::new_node::listeners::{self, Listeners, Unbound};
 use super::new_node::{CONFIG, NewDirectory, Settings, StoppedNode, check_owner};
 use crate::cli::ServerOptions;
+use crate::server::readiness::Announcement;
 use crate::{Error, server};
 
 /// Runs the node. Dropping the future is like killing the process: no acknowledged write is lost.
@@ -28,7 +30,11 @@ pub async fn run(options: StartOptions) -> Result<(), Error> {
         only_copy: false,
         give_up_lost_writes: false,
     };
-    server::run_and_announce(&server, Some(describe(&node.path, &node.config))).await
+    let announcement = Announcement {
+        usual: describe(&node.path, &node.config, Password::OfNode),
+        with_cluster_password: describe(&node.path, &node.config, Password::OfCluster),
+    };
+    server::run_and_announce(&server, Some(announcement)).await
 }
 
 /// Creates the directory or updates its settings. Every check comes before the first change.

@@ -133,7 +133,7 @@ async fn declare_service(plan: &Plan, probe: Option<String>) -> Result<(), Error
         |(position, region): (usize, &str)| (region.to_owned(), vec![plan.routing.gateway_address(position)]);
     let endpoints = plan.regions().into_iter().enumerate().map(endpoint).collect();
     let service = Service { dns_name: Some(format!("{SERVICE}.{ZONE}")), endpoints, probe, ..Service::default() };
-    let (node, body) = (Target::local(plan.members[0].http_port), lc_api::to_json(&service).to_string());
+    let (node, body) = (plan.members[0].api().target(), lc_api::to_json(&service).to_string());
     node.ask("PUT", &format!("/v1/services/{SERVICE}"), Some(&body), DECLARE_MAX).await?.ok()?;
     Ok(())
 }

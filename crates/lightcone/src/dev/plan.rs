@@ -66,6 +66,11 @@ pub struct Member {
 }
 
 impl Member {
+    /// The node's HTTP API.
+    pub(super) fn api(&self) -> super::node_api::NodeApi {
+        super::node_api::NodeApi::new(self.http_port, &self.directory)
+    }
+
     /// The name by which orders call the node.
     pub fn name(&self) -> String {
         node_name(&self.place.region, self.shard_number(), self.number)

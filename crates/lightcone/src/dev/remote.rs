@@ -13,19 +13,18 @@ use serde_json::json;
 use tokio::process::{Child, Command};
 
 use super::link_ports;
+use super::node_api::NodeApi;
 use super::plan::Plan;
 use super::spares;
 use crate::Error;
 use crate::cli::DevOptions;
-use crate::client::endpoint::NodeEndpoint;
-use crate::client::http::Trust;
 use crate::commands::join::answer::remote_toml;
 
 /// The remote regions of a dev cluster. Their processes end when this is dropped.
 pub struct Remotes {
     regions: Vec<Remote>,
-    /// The other nodes: id, region, link port and HTTP port.
-    near: Vec<(u16, String, u16, u16)>,
+    /// The other nodes: id, region, link port and HTTP API.
+    near: Vec<(u16, String, u16, NodeApi)>,
     processes: Vec<Child>,
 }
 
@@ -63,7 +62,7 @@ impl Remotes {
                 encryption: super::encryption::section(plan, name)?,
             })
         };
-        let near = plan.members.iter().map(|it| (it.node_id, it.place.region.clone(), it.link_port, it.http_port));
+        let near = plan.members.iter().map(|it| (it.node_id, it.place.region.clone(), it.link_port, it.api()));
         let regions = (plan.regions().len() as u16..).zip(names).map(remote).collect::<Result<_, Error>>()?;
         Ok(Remotes { regions, near: near.collect(), processes: Vec::new() })
     }
@@ -84,7 +83,7 @@ impl Remotes {
         }
         for remote in &self.regions {
             // A node without a link is healthy only after its first bundle.
-            wait_for(remote.http_port, if remote.is_linked() { "/health" } else { "/v1/remote-regions" }).await?;
+            wait_for(&remote.api(), if remote.is_linked() { "/health" } else { "/v1/remote-regions" }).await?;
         }
         Ok(text)
     }
@@ -110,12 +109,12 @@ impl Remotes {
         }
         let wish = json!({ "region": remote.name, "remote": { "delay_ms": remote.link_delay_ms() } });
         let link_port = link_ports::reserve()?;
-        Ok((spares::join(self.near[0].3, &wish, (&remote.directory, link_port), &[]).await?, link_port))
+        Ok((spares::join(&self.near[0].3, &wish, (&remote.directory, link_port), &[]).await?, link_port))
     }
 
     fn node_toml(&self, remote: &Remote, link_port: u16) -> String {
         let Remote { name, node_id, resp_port, http_port, .. } = remote;
-        let peer = |(id, region, port, _): &(u16, String, u16, u16)| {
+        let peer = |(id, region, port, _): &(u16, String, u16, NodeApi)| {
             let emulation = |ms| format!("[[emulation]]\npeer = {id}\none_way_ms = {ms}.0\n");
             let emulation = remote.link_delay_ms().map(emulation).unwrap_or_default();
             format!("\n[[peers]]\nnode_id = {id}\nregion = \"{region}\"\naddress = \"127.0.0.1:{port}\"\n{emulation}")
@@ -137,26 +136,26 @@ impl Remotes {
         let link = json!({
             "peer": remote.node_id, "one_way_ms": remote.link_delay_ms(), "jitter_ms": 0, "loss_percent": 0, "cut": false,
         });
-        for node in self.near.iter().filter_map(|(.., port)| endpoint(*port).ok()) {
+        for node in self.near.iter().filter_map(|(.., api)| api.endpoint().ok()) {
             // A node that is down is told in a later round.
             let _ = node.ask("POST", "/emulation", Some(&json!({ "links": [link] })), &[]).await;
         }
     }
 
     /// The node for a remote region's next bundle: the first, unless only another region may import the next write.
-    async fn recipient(&self, remote: &Remote) -> &(u16, String, u16, u16) {
-        let blocked = remote_regions(remote.http_port).await.map(|regions| regions.blocked).unwrap_or_default();
-        let may_import = |node: &&(u16, String, u16, u16)| blocked.iter().all(|it| it.stored_in.contains(&node.1));
+    async fn recipient(&self, remote: &Remote) -> &(u16, String, u16, NodeApi) {
+        let blocked = remote_regions(&remote.api()).await.map(|regions| regions.blocked).unwrap_or_default();
+        let may_import = |node: &&(u16, String, u16, NodeApi)| blocked.iter().all(|it| it.stored_in.contains(&node.1));
         self.near.iter().find(may_import).unwrap_or(&self.near[0])
     }
 
     /// Imports the bundles that have arrived, and sends one in each direction. `in_flight` has each bundle's arrival
-    /// time, file and recipient's port. Errors need no handling: each bundle repeats all unconfirmed writes.
-    async fn carry(&self, remote: &Remote, now: Duration, in_flight: &mut VecDeque<(Duration, PathBuf, u16)>) {
+    /// time, file and recipient. Errors need no handling: each bundle repeats all unconfirmed writes.
+    async fn carry(&self, remote: &Remote, now: Duration, in_flight: &mut VecDeque<(Duration, PathBuf, NodeApi)>) {
         while in_flight.front().is_some_and(|(arrives, ..)| *arrives <= now)
-            && let Some((_, file, port)) = in_flight.pop_front()
+            && let Some((_, file, to)) = in_flight.pop_front()
         {
-            if let (Ok(node), Ok(checked)) = (endpoint(port), transfer::check(&file)) {
+            if let (Ok(node), Ok(checked)) = (to.endpoint(), transfer::check(&file)) {
                 let _ = transfer::import(&node, &file, checked, false).await;
             }
             let _ = fs::remove_file(file);
@@ -164,16 +163,16 @@ impl Remotes {
         if in_flight.back().is_some_and(|(arrives, ..)| now + remote.delay < *arrives + remote.delay / 8) {
             return;
         }
-        let (directory, (_, region, _, port)) = (remote.directory.join("in-flight"), self.recipient(remote).await);
-        let outward = (self.near[0].3, &remote.name, remote.http_port);
-        for (from, region, to) in [outward, (remote.http_port, region, *port)] {
-            let Ok(node) = endpoint(from) else { continue };
+        let (directory, (_, region, _, near)) = (remote.directory.join("in-flight"), self.recipient(remote).await);
+        let outward = (self.near[0].3.clone(), &remote.name, remote.api());
+        for (from, region, to) in [outward, (remote.api(), region, near.clone())] {
+            let Ok(node) = from.endpoint() else { continue };
             // A full bundle expires the recipient's feed cursors, so only a conflict that persists leads to one: the journal
             // lacks writes. An export that a placement change or a failover has interrupted succeeds when it is repeated.
             for full in [false, false, true] {
                 let request = NewExport { region: region.clone(), since_last: false, full };
                 match transfer::export(&node, &request, &directory).await {
-                    Ok((file, _)) => in_flight.push_back((now + remote.delay, file, to)),
+                    Ok((file, _)) => in_flight.push_back((now + remote.delay, file, to.clone())),
                     Err(error) if error.has_code("conflict") => continue,
                     Err(_) => {}
                 }
@@ -184,6 +183,10 @@ impl Remotes {
 }
 
 impl Remote {
+    fn api(&self) -> NodeApi {
+        NodeApi::new(self.http_port, &self.directory)
+    }
+
     fn is_linked(&self) -> bool {
         self.name == "moon"
     }
@@ -193,17 +196,13 @@ impl Remote {
     }
 }
 
-pub(super) fn endpoint(port: u16) -> Result<NodeEndpoint, Error> {
-    Ok(NodeEndpoint::at("--http-base", &format!("http://127.0.0.1:{port}"), Trust::Nobody, None)?)
-}
-
-async fn remote_regions(port: u16) -> Result<RemoteRegions, Error> {
-    Ok(endpoint(port)?.ask("GET", "/v1/remote-regions", None, &[]).await?.parse()?)
+async fn remote_regions(api: &NodeApi) -> Result<RemoteRegions, Error> {
+    Ok(api.endpoint()?.ask("GET", "/v1/remote-regions", None, &[]).await?.parse()?)
 }
 
 /// Waits until a node answers a route with success. After a timeout its log tells why it does not.
-async fn wait_for(port: u16, route: &str) -> Result<(), Error> {
-    let node = endpoint(port)?;
+async fn wait_for(api: &NodeApi, route: &str) -> Result<(), Error> {
+    let (node, port) = (api.endpoint()?, api.port);
     let answers = async {
         while node.ask("GET", route, None, &[]).await.is_err() {
             tokio::time::sleep(Duration::from_millis(100)).await;

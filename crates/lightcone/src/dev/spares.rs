@@ -7,18 +7,19 @@ use std::path::Path;
 use serde_json::json;
 use tokio::process::Command;
 
+use super::node_api::NodeApi;
 use super::plan::Member;
-use super::remote::{endpoint, program};
+use super::remote::program;
 use crate::Error;
 
-/// Adds a machine to the cluster of the node at `http_port`. Returns the id that its invitation names.
+/// Adds a machine to the cluster of the node at `api`. Returns the id that its invitation names.
 pub(super) async fn join(
-    http_port: u16,
+    api: &NodeApi,
     invitation: &serde_json::Value,
     (directory, link_port): (&Path, u16),
     options: &[&str],
 ) -> Result<u64, Error> {
-    let node = endpoint(http_port)?;
+    let node = api.endpoint()?;
     let invited = node.ask("POST", "/v1/invitations", Some(invitation), &[]).await?.json()?;
     let mut join = Command::new(program()?);
     join.args(["join", "--to", &node.shown(), "--token", invited["token"].as_str().unwrap_or_default()]).args(options);
@@ -47,7 +48,7 @@ pub(super) fn assigned_id(spare: &Member) -> Option<u16> {
 
 /// The ids of the nodes in a node's present shard, by link port; `None` if it does not respond.
 pub(super) async fn ids_by_port(member: &Member) -> Option<BTreeMap<u16, u16>> {
-    let target = crate::client::http::Target::local(member.http_port);
+    let target = member.api().target();
     let answer = target.ask("GET", "/v1/regions", None, std::time::Duration::from_secs(2)).await.ok()?;
     let listed: serde_json::Value = serde_json::from_str(&answer.body).ok()?;
     let nodes = listed["regions"].as_array()?.iter().filter_map(|region| region["nodes"].as_array()).flatten();

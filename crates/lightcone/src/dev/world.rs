@@ -17,7 +17,6 @@ use super::orders::{LinkView, Order, RegionView, WorldView};
 use super::plan::{Member, Plan};
 use super::spares;
 use crate::Error;
-use crate::client::http::Target;
 use crate::output::names::suggestion;
 
 /// A world whose processes end when it is dropped.
@@ -74,8 +73,8 @@ impl World {
         self.start_each(&known).await?;
         self.wait_for_links().await?;
         for spare in new.iter().map(|at| &self.plan.members[*at]) {
-            let (first, invitation) = (self.plan.members[0].http_port, json!({ "region": spare.place.region }));
-            spares::join(first, &invitation, (&spare.directory, spare.link_port), &["--spare"]).await?;
+            let (first, invitation) = (self.plan.members[0].api(), json!({ "region": spare.place.region }));
+            spares::join(&first, &invitation, (&spare.directory, spare.link_port), &["--spare"]).await?;
         }
         self.start_each(&new).await
     }
@@ -316,7 +315,7 @@ impl World {
 
     async fn all(&self, path: &str, is_so: &(dyn Fn(&Value) -> bool + Sync)) -> bool {
         for member in self.plan.members.iter().filter(|it| !is_idle(it) && !is_removed(it)) {
-            let Ok(answer) = Target::local(member.http_port).ask("GET", path, None, ANSWER_MAX).await else {
+            let Ok(answer) = member.api().target().ask("GET", path, None, ANSWER_MAX).await else {
                 return false;
             };
             if !is_so(&serde_json::from_str(&answer.body).unwrap_or_default()) {
@@ -387,7 +386,7 @@ impl World {
     async fn tell_node(&self, at: usize, emulation: &Emulation) -> Result<(), Problem> {
         let member = &self.plan.members[at];
         let body = serde_json::to_string(emulation).map_err(|error| Problem::invalid(error.to_string()))?;
-        let told = Target::local(member.http_port).ask("POST", "/emulation", Some(&body), ANSWER_MAX).await;
+        let told = member.api().target().ask("POST", "/emulation", Some(&body), ANSWER_MAX).await;
         let told = told.and_then(|answer| answer.ok());
         told.map(drop).map_err(|error| {
             Problem::unavailable(format!(
@@ -452,7 +451,7 @@ async fn is_ready(member: &Member) -> bool {
     if is_idle(member) {
         return tokio::net::TcpStream::connect(("127.0.0.1", member.link_port)).await.is_ok();
     }
-    let answer = Target::local(member.http_port).ask("GET", "/health", None, ANSWER_MAX).await;
+    let answer = member.api().target().ask("GET", "/health", None, ANSWER_MAX).await;
     answer.is_ok_and(|answer| answer.status == 200 || is_removed(member))
 }
 

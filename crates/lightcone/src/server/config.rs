@@ -261,6 +261,7 @@ fn node(
         cluster_enabled: file.section("resp").flag("cluster_enabled")?,
         notices: notices(&file.section("resp"))?,
         password,
+        requires_client_certificate: resp.tls.as_ref().is_some_and(|tls| tls.client_authority.is_some()),
         traces: None,
         max_offset_ms: file.section("clock").whole("max_offset_ms")?,
         emulation,

@@ -8,14 +8,23 @@ use std::os::unix::net::{SocketAddr, UnixDatagram};
 use std::sync::Arc;
 use std::time::Duration;
 
+use lc_db::Host;
 use lc_node::Node;
 
 /// How often a starting node is asked whether it accepts writes.
 const POLL: Duration = Duration::from_millis(20);
 
+/// How clients connect. Which text holds depends on the cluster's users, so it is known only once the node runs.
+pub struct Announcement {
+    /// Clients need no password, or the one in the node's file.
+    pub usual: String,
+    /// They need a password that only the cluster knows.
+    pub with_cluster_password: String,
+}
+
 /// Prints the text once the node accepts writes, or only lacks disk space for them. Prints nothing if it is cancelled.
-pub async fn announce(node: Arc<Node>, text: Option<String>) {
-    let Some(text) = text else { return };
+pub async fn announce(node: Arc<Node>, announcement: Option<Announcement>) {
+    let Some(Announcement { usual, with_cluster_password }) = announcement else { return };
     loop {
         let status = node.status();
         if status.takes_writes || status.disk.refuses.is_some() {
@@ -23,6 +32,8 @@ pub async fn announce(node: Arc<Node>, text: Option<String>) {
         }
         tokio::time::sleep(POLL).await;
     }
+    let is_usual = !node.password_required() || node.sign_ins().accepts_own_password();
+    let text = if is_usual { usual } else { with_cluster_password };
     // The node keeps running if nobody reads its output.
     if let Err(error) = io::stdout().write_all(text.as_bytes()) {
         tracing::warn!(%error, "cannot print how to connect");

@@ -40,6 +40,26 @@ pub fn check_data_exists(config: &Config) -> Result<(), Error> {
     )))
 }
 
+/// The file beside node.toml in which `lightcone join` lists the tables that only a restore can bring to the node.
+pub const TABLES_TO_RESTORE: &str = "tables-to-restore";
+
+/// Refuses the first start of such a node without a restore: its tables would open empty, and no later restore could fill them.
+pub fn check_is_restored(config_file: &Path, config: &Config) -> Result<(), Error> {
+    let list = config_file.with_file_name(TABLES_TO_RESTORE);
+    let Ok(tables) = lc_env::read_first_line(&list) else { return Ok(()) };
+    if config.node.data_dir.exists() {
+        // If the file stays, it only makes an operator who empties the node later confirm that.
+        let _ = std::fs::remove_file(list);
+        return Ok(());
+    }
+    Err(Error::Usage(format!(
+        "this cluster was restored from a backup, and no other region stores these tables: {tables}; run `lightcone \
+         restore --config {}` first, or delete {} to begin with these tables empty",
+        config_file.display(),
+        list.display()
+    )))
+}
+
 /// Loads the files that a configuration names, and adapts the configuration to the limit of open files.
 pub fn prepare(config: &mut Config) -> Result<Prepared, Error> {
     logging::parse_filter(&config.log_filter)?;

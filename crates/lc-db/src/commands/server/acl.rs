@@ -1,6 +1,6 @@
 //! `ACL`: the users of the cluster.
 
-use lc_acl::{Right, Selector, User, UserChange, hash_passwords, hex, with_verifiers};
+use lc_acl::{Right, Selector, User, UserChange, hex, parse_rules};
 
 use crate::arguments::{Args, int, is, shown};
 use crate::commands::subcommand::{Subcommands, help};
@@ -60,9 +60,8 @@ fn run(session: &mut Session, host: &dyn Host, args: Args<'_>) -> Result<Reply, 
         }
         "setuser" => {
             let is_admin = session.check_user_admin(host)?;
-            let rules = hash_passwords(&args[1..]).and_then(|rules| check_command_rules(&rules).map(|()| rules));
+            let rules = parse_rules(&args[1..]).and_then(|rules| check_command_rules(&rules).map(|()| rules));
             let rules = rules.map_err(|error| Error::caller(error.to_string()))?;
-            let rules = with_verifiers(&text(args[0]), &args[1..], rules);
             host.change_users(session.user(), UserChange::SetUser { name: text(args[0]), rules }, is_admin)?;
             Ok(Reply::OK)
         }

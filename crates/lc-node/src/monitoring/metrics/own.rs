@@ -149,6 +149,12 @@ pub(super) const METRICS: &[Metric] = &[
     ),
     counter(
         Section::Clients,
+        "lightcone_sign_ins_failed_total",
+        "Wrong passwords and tokens from Redis, SQL and HTTP clients.",
+        |node, _| Some(node.sign_ins().failures() as f64),
+    ),
+    counter(
+        Section::Clients,
         "lightcone_clients_refused_total",
         "Client connections rejected because the connection limit was reached.",
         |_, status| Some(status.pressure.clients_refused as f64),

@@ -171,8 +171,11 @@ impl Connection {
     }
 
     /// Returns once all results so far are durable. While flushes are behind, it takes longer the more this client has
-    /// written. Safe to cancel.
+    /// written, and a failed sign-in delays it too. Safe to cancel.
     pub async fn sync(&mut self) -> Result<(), Error> {
+        if self.client.is_delayed() {
+            Box::pin(self.client.wait_after_sign_in()).await;
+        }
         if let Some(position) = self.driver.durable {
             self.node.durable_after(position, self.runtime.written_bytes).await?;
             (self.driver.durable, self.runtime.written_bytes) = (None, 0);

@@ -102,10 +102,11 @@ impl Connection {
         reply
     }
 
-    /// Whether the commands since [`Connection::worked`] have taken so long that other connections have to get a turn.
+    /// Whether the commands since [`Connection::worked`] have taken so long that other connections have to get a turn,
+    /// or the client has to wait after a sign-in.
     #[inline]
     pub fn is_turn_over(&self) -> bool {
-        self.serving.busy >= crate::request::turn::TURN_MAX
+        self.serving.busy >= crate::request::turn::TURN_MAX || self.client.is_delayed()
     }
 
     /// The wait for the end of `CLIENT PAUSE`, if that applies to the command.

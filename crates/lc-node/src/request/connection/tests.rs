@@ -365,6 +365,7 @@ fn config(directory: &Path, authority: &Authority, own: &Peer, peer: &Peer) -> C
         cluster_enabled: false,
         notices: Default::default(),
         password: None,
+        requires_client_certificate: false,
         max_offset_ms: 60_000,
         traces: None,
         emulation: false,

@@ -143,8 +143,8 @@ impl Admitted {
         if !self.tables_to_restore.is_empty() {
             let _ = write!(
                 text,
-                "\nwarning: this cluster was restored from a backup, and no other region stores these tables: {}\n\
-                 Restore this node before its first start, or they will be empty:\n\n    lightcone restore --config \
+                "\nThis cluster was restored from a backup, and no other region stores these tables: {}\n\
+                 The node starts only once you have restored it:\n\n    lightcone restore --config \
                  {path}/node.toml --to-time TIME\n\nFor a one-time backup, pass --from BACKUP instead of --to-time.\n",
                 self.tables_to_restore.join(", ")
             );

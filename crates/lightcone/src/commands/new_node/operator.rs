@@ -4,12 +4,13 @@ use std::path::Path;
 
 use super::listeners::{advertised, http_url};
 use crate::server::config::Config;
+use crate::server::operator_token;
 
 /// The script's name in the node's directory.
 pub const NAME: &str = "operator.sh";
 
-/// The script, to be read with `.`.
-pub fn script(url: &str, authority: Option<&Path>, token: Option<&Path>) -> String {
+/// The script, to be read with `.`. Without a `token`, it uses the one that the node creates in `data_dir`.
+pub fn script(url: &str, authority: Option<&Path>, token: Option<&Path>, data_dir: &Path) -> String {
     let mut text = format!(
         "# Source this file to point `lightcone` at this node: . {NAME}\nexport LIGHTCONE_AT={}\n",
         quoted(url)
@@ -21,13 +22,20 @@ pub fn script(url: &str, authority: Option<&Path>, token: Option<&Path>) -> Stri
             None => unset += &format!(" {name}"),
         }
     }
-    if unset.is_empty() { text } else { format!("{text}unset{unset}\n") }
+    if !unset.is_empty() {
+        text += &format!("unset{unset}\n");
+    }
+    if token.is_none() {
+        let file = quoted(&operator_token::file_in(data_dir).display().to_string());
+        text += &format!("if [ -r {file} ]; then export LIGHTCONE_TOKEN_FILE={file}; fi\n");
+    }
+    text
 }
 
 /// The script for a configuration that was loaded by an absolute path.
 pub fn script_of(config: &Config) -> String {
     let authority = config.http.tls.as_ref().map(|_| config.node.link.authority_file.as_path());
-    script(&url_of(config), authority, config.http.token_file.as_deref())
+    script(&url_of(config), authority, config.http.token_file.as_deref(), &config.node.data_dir)
 }
 
 /// The URL of a node's HTTP API and console.

@@ -65,7 +65,10 @@ fn a_password_also_protects_the_http_api_and_is_never_printed() {
     assert!(first(&data, &[], None).expect("created").config.http.token.is_none());
     let node = prepare(&options(&data, &[]), Some("hunter2")).expect("opened");
     let token = node.config.http.token.as_deref().expect("a token");
-    for said in [connections::text(&node.path, &node.config), connections::json(&node.path, &node.config)] {
+    for said in [
+        connections::text(&node.path, &node.config, connections::Password::OfNode),
+        connections::json(&node.path, &node.config, connections::Password::OfNode),
+    ] {
         assert!(said.contains("resp.password") && !said.contains("hunter2") && !said.contains(token), "{said}");
     }
 }
@@ -74,9 +77,9 @@ fn a_password_also_protects_the_http_api_and_is_never_printed() {
 fn every_listener_that_other_machines_reach_is_named() {
     let world = tempfile::tempdir().expect("a directory");
     let mut node = first(&world.path().join("db"), &[], None).expect("created");
-    assert!(connections::text(&node.path, &node.config).contains("loopback only"));
+    assert!(connections::text(&node.path, &node.config, connections::Password::OfNode).contains("loopback only"));
     node.config.http.listen = "0.0.0.0:81".parse().expect("an address");
-    let text = connections::text(&node.path, &node.config);
+    let text = connections::text(&node.path, &node.config, connections::Password::OfNode);
     assert!(text.ends_with("\nOther machines can connect to HTTP on 0.0.0.0:81 without TLS.\n"), "{text}");
 }
 

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::client::http::Target;
 use crate::dev::WorldView;
+use crate::dev::node_api::NodeApi;
 
 /// Whether all nodes caught up in time. Nodes that are not running, or are still cut off from each other, do not count.
 pub async fn reached(world: &WorldView) -> bool {
@@ -22,8 +22,9 @@ pub async fn reached(world: &WorldView) -> bool {
 async fn statuses(world: &WorldView) -> Vec<Value> {
     let mut statuses = Vec::new();
     for region in &world.regions {
+        let node = NodeApi::new(region.http_port, region.directory.as_ref());
         let answer = match region.process == "running" {
-            true => Target::local(region.http_port).ask("GET", "/status", None, ANSWER_MAX).await.ok(),
+            true => node.target().ask("GET", "/status", None, ANSWER_MAX).await.ok(),
             false => None,
         };
         statuses.push(answer.and_then(|answer| serde_json::from_str(&answer.body).ok()).unwrap_or_default());

@@ -74,6 +74,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         oldest_lock_ms: status.homes.as_ref().map_or(0, |homes| homes.transactions.oldest_lock_ms),
         stranded_writes: node.stranded_counts(),
         clients_refused: status.pressure.clients_refused,
+        sign_ins_failed: node.sign_ins().failures(),
         conflicts_by_table: node.conflict_counts(),
         ..Reading::default()
     }

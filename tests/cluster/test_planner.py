@@ -51,9 +51,18 @@ def test_a_home_rule_that_existing_keys_do_not_fit_is_refused(cluster: Cluster) 
     assert wait_until(lambda: client.incr(f"users:{IRELAND}:1"), "the key that fits is written") == 2
 
 
+def test_the_command_for_a_plan_without_requirements_gives_the_forecast_dials(cluster: Cluster, tmp_path) -> None:
+    regions = "".join(f"[regions.{name}]\nusers = 100\n" for name in REGIONS)
+    (tmp_path / "plan.toml").write_text(f"{regions}[tables.locks]\n")
+    (table,) = cluster.json("plan", str(tmp_path / "plan.toml"))["tables"]
+    cluster.create_table(*shlex.split(table["create"])[3:])
+    assert cluster.json("table", "show", "locks")["policy"] == table["policy"]
+    assert (table["policy"]["ack"], table["policy"]["read"]) == ("majority", "strong")
+
+
 def test_increments_add_up_in_the_table_that_the_planner_recommends_for_fresh_reads(cluster: Cluster, tmp_path) -> None:
     regions = "".join(f"[regions.{name}]\nusers = 100\n" for name in REGIONS)
-    (tmp_path / "plan.toml").write_text(f"{regions}[tables.stock]\nread_latest = true\n")
+    (tmp_path / "plan.toml").write_text(f"{regions}[tables.stock]\nread_latest = true\nconflicts_percent = 1\n")
     (table,) = cluster.json("plan", str(tmp_path / "plan.toml"))["tables"]
     cluster.create_table(*shlex.split(table["create"])[3:])
     cluster.create_table("prices", "--preset", "leaderless")

@@ -17,7 +17,7 @@ use crate::{Plan, Table, running};
 pub struct Advice {
     /// The table.
     pub table: String,
-    /// The preset; `custom` for a running table whose dials match none.
+    /// The preset; `default` for the default dials, and `custom` for a running table whose dials match none.
     pub preset: &'static str,
     /// The home region of the whole table, if it has one.
     pub home: Option<String>,
@@ -61,7 +61,7 @@ pub(crate) fn advice(plan: &Plan, table: &Table, distances: &Distances) -> Advic
     let (choice, mut not_yet) = kept(plan, table, distances);
     // The default table has no hash tags, and a new table has them.
     let mut policy = Policy { hash_tags: table.name != DEFAULT_TABLE, ..choice.policy(distances) };
-    let (mut preset, mut create, mut why) = (choice.preset.name, create(&table.name, &choice), choice.why);
+    let (mut preset, mut create, mut why) = (choice.name(), create(&table.name, &choice), choice.why);
     let declared = running::declared(plan, &table.name);
     match declared.map(|declared| (declared, running::region_outside(plan, declared))) {
         None => {}
@@ -104,13 +104,14 @@ pub(crate) fn advice(plan: &Plan, table: &Table, distances: &Distances) -> Advic
 fn kept(plan: &Plan, table: &Table, distances: &Distances) -> (Choice, Vec<NotYet>) {
     let topology = &distances.measured;
     let wanted = choice(plan, table, distances);
-    let Err(refusal) = wanted.policy(distances).check(topology) else { return (wanted, Vec::new()) };
-    let nearest = nearest(wanted.preset, &topology.clone().within(wanted.dials.placement.as_ref()));
-    let not_yet =
-        NotYet { preset: wanted.preset.name, reason: refusal.reason, why: refusal.why, nearest: nearest.name };
+    let (Some(preset), Err(refusal)) = (wanted.preset, wanted.policy(distances).check(topology)) else {
+        return (wanted, Vec::new());
+    };
+    let nearest = nearest(preset, &topology.clone().within(wanted.dials.placement.as_ref()));
+    let not_yet = NotYet { preset: preset.name, reason: refusal.reason, why: refusal.why, nearest: nearest.name };
     let instead = Table { preset: Some(nearest), ..table.clone() };
     let mut choice = choice(plan, &instead, distances);
-    choice.why[0] = format!("the closest match to {}, which these regions cannot support", wanted.preset.name);
+    choice.why[0] = format!("the closest match to {}, which these regions cannot support", preset.name);
     (choice, vec![not_yet])
 }
 
@@ -136,7 +137,10 @@ fn nearest(asked: &'static Preset, topology: &Topology) -> &'static Preset {
 fn create(table: &str, choice: &Choice) -> String {
     // The default table is there from the beginning.
     let action = if table == DEFAULT_TABLE { "alter" } else { "create" };
-    let mut command = format!("lightcone table {action} {table} --preset {}", choice.preset.name);
+    let mut command = format!("lightcone table {action} {table}");
+    if let Some(preset) = choice.preset {
+        command += &format!(" --preset {}", preset.name);
+    }
     for dial in choice.dials.dials() {
         let setting = choice.dials.apply(&Policy::default()).setting(dial);
         let (option, setting) = match (dial, &choice.dials.writers) {
@@ -197,8 +201,15 @@ mod tests {
     }
 
     #[test]
+    fn a_plan_without_requirements_gets_majority_commits_and_strong_reads() {
+        let (advice, _) = of("");
+        assert_eq!(advice.create, "lightcone table create orders --home us-east --durability auto");
+        assert!(advice.preset == "default" && advice.policy.consensus && advice.explanation.sees_every_write);
+    }
+
+    #[test]
     fn the_command_has_every_dial_that_differs_from_the_preset() {
-        let (advice, _) = of("may_lose_s = 0\nstays_in = [\"eu-west\", \"US-East\"]");
+        let (advice, _) = of("may_lose_s = 0\nconflicts_percent = 1\nstays_in = [\"eu-west\", \"US-East\"]");
         assert_eq!(
             advice.create,
             "lightcone table create orders --preset crdt --ack 'regions(2)' --placement eu-west,us-east"

@@ -1,9 +1,12 @@
-//! Which pattern suits a table, by its load and its wishes: a preset, and the dials that differ from it.
+//! Which pattern suits a table, by its load and its wishes: the default dials or a preset, and the dials that differ.
 
-use lc_policy::{Ack, Home, Merge, Placement, Policy, PolicyChange, Preset, REGIONS_FOR_FAILOVER, Read, Writers};
+use lc_policy::{
+    Ack, Durability, Home, Merge, Placement, Policy, PolicyChange, Preset, REGIONS_FOR_FAILOVER, Read, Site, Writers,
+};
 
 use crate::center::center_within;
 use crate::distances::Distances;
+use crate::document::Given;
 use crate::figures::{list, ms, plain, seconds};
 use crate::lag::lag_s;
 use crate::latency::expected;
@@ -12,7 +15,8 @@ use crate::{Plan, Table, WrittenFrom};
 /// A preset with a table's own dials, and the reasons.
 #[derive(Clone, PartialEq, Debug)]
 pub(crate) struct Choice {
-    pub preset: &'static Preset,
+    /// `None` for the default dials.
+    pub preset: Option<&'static Preset>,
     pub dials: PolicyChange,
     pub why: Vec<String>,
 }
@@ -20,7 +24,12 @@ pub(crate) struct Choice {
 impl Choice {
     fn of(preset: &str, why: impl Into<String>) -> Choice {
         let preset = Preset::named(preset).expect("a test chooses every preset that is named here");
-        Choice { preset, dials: PolicyChange::default(), why: vec![why.into()] }
+        Choice { preset: Some(preset), dials: PolicyChange::default(), why: vec![why.into()] }
+    }
+
+    /// The preset's name, or `default`.
+    pub fn name(&self) -> &'static str {
+        self.preset.map_or("default", |preset| preset.name)
     }
 
     fn with_home(mut self, home: &str) -> Choice {
@@ -39,25 +48,69 @@ impl Choice {
     /// The policy that `table create` makes of the same words.
     pub fn policy(&self, distances: &Distances) -> Policy {
         let topology = &distances.measured;
-        let base = self.preset.policy_at(&topology.clone().within(self.dials.placement.as_ref()), self.home());
+        let Some(preset) = self.preset else {
+            let is_single_server = topology.regions.len() == 1;
+            let site = Site { topology, is_single_server, asked: "", home: None, placement: &Placement::Everywhere };
+            return self.dials.apply_following(&Policy::default(), &site).expect("the choice sets no ack or failover");
+        };
+        let base = preset.policy_at(&topology.clone().within(self.dials.placement.as_ref()), self.home());
         self.dials.apply(&base).with_auto_failover(topology)
     }
 }
 
 /// The pattern for a table: the one that was asked for, or the one that its load and wishes suggest.
 pub(crate) fn choice(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
-    let mut choice = match table.preset {
-        Some(preset) => asked(plan, table, distances, preset),
-        None => suggested(plan, table, distances),
+    let chosen = match (table.preset, by_default(plan, table, distances)) {
+        (Some(preset), _) => asked(plan, table, distances, preset),
+        (None, Some(choice)) => return choice,
+        (None, None) => suggested(plan, table, distances),
     };
+    let mut choice = placed(plan, table, chosen);
+    keep_what_may_not_be_lost(plan, table, distances, &mut choice);
+    read_through_a_loss(table, distances, &mut choice);
+    choice
+}
+
+/// The default dials, unless the plan accepts lost or conflicting writes, or has a latency limit that they would miss.
+fn by_default(plan: &Plan, table: &Table, distances: &Distances) -> Option<Choice> {
+    let accepts_loss = table.wishes.may_lose_s.as_ref().is_some_and(|wish| wish.value > 0.0);
+    if accepts_loss || table.conflicts_percent.is_some() || suits_global(plan, table) {
+        return None;
+    }
+    let dials = PolicyChange { durability: Some(Durability::Auto), ..PolicyChange::default() };
+    let why = "keys behave as in one Redis; set write_ms, read_ms or may_lose_s to trade that for speed".to_owned();
+    let mut choice = Choice { preset: None, dials, why: vec![why] };
+    if plan.regions.len() > 1 {
+        choice = with_nearest_home(table, choice, home(plan, table, distances));
+    }
+    let choice = placed(plan, table, choice);
+    let policy = choice.policy(distances);
+    policy.check(&distances.measured).ok()?;
+    let allows = |limit: &Option<Given<f64>>, ms: f64| limit.as_ref().is_none_or(|limit| ms <= limit.value);
+    let is_fast_enough = expected(plan, &policy, distances)
+        .iter()
+        .all(|waits| allows(&table.wishes.write_ms, waits.write_ms) && allows(&table.wishes.read_ms, waits.read_ms));
+    is_fast_enough.then_some(choice)
+}
+
+/// Adds the placement that `stays_in` needs.
+fn placed(plan: &Plan, table: &Table, mut choice: Choice) -> Choice {
     if !table.stays_in.is_empty() && table.stays_in.len() < plan.regions.len() {
         let placement = Placement::regions(table.stays_in.clone());
         choice.dials.placement = Some(placement.expect("the plan's regions have right names"));
         choice.why.push(format!("its data stays in {}{}", list(&table.stays_in), outside(plan, table)));
     }
-    keep_what_may_not_be_lost(plan, table, distances, &mut choice);
-    read_through_a_loss(table, distances, &mut choice);
     choice
+}
+
+fn holders(plan: &Plan, table: &Table) -> usize {
+    plan.regions.iter().filter(|region| table.may_lie_in(&region.name)).count()
+}
+
+/// Whether local strong reads are worth writes that wait for every region.
+fn suits_global(plan: &Plan, table: &Table) -> bool {
+    let is_rarely_written = table.writes_percent <= RARE_WRITES_PERCENT && table.wishes.write_ms.is_none();
+    table.read_latest && is_rarely_written && holders(plan, table) >= REGIONS_FOR_FAILOVER
 }
 
 /// Without a home, a staleness bound cannot be proved while any region is down, so such reads would fail everywhere
@@ -93,14 +146,12 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
     let home = home(plan, table, distances);
     let users: Vec<&str> =
         plan.regions.iter().filter(|region| region.requests_per_s > 0.0).map(|region| region.name.as_str()).collect();
-    let holders = plan.regions.iter().filter(|region| table.may_lie_in(&region.name)).count();
-    let is_rarely_written = table.writes_percent <= RARE_WRITES_PERCENT && table.wishes.write_ms.is_none();
-    if table.read_latest && is_rarely_written && holders >= REGIONS_FOR_FAILOVER {
+    if suits_global(plan, table) {
         let share = plain(table.writes_percent);
         let why = format!("only {share} % of requests write, so writes wait for every region and reads for none");
         return Choice::of("global", why).with_home(home);
     }
-    if table.exact && holders >= REGIONS_FOR_FAILOVER {
+    if table.exact && holders(plan, table) >= REGIONS_FOR_FAILOVER {
         return consensus(table, home);
     }
     if table.exact {
@@ -145,17 +196,23 @@ fn suggested(plan: &Plan, table: &Table, distances: &Distances) -> Choice {
 /// A consensus table, for exact records in three regions or more.
 fn consensus(table: &Table, home: &str) -> Choice {
     let why = "money, stock and unique names need one order of writes, which a majority of regions commits";
-    let mut choice = Choice::of("external", why).with_home(home);
+    let mut choice = with_nearest_home(table, Choice::of("external", why), home);
+    if !table.read_latest {
+        choice.dials.read = Some(Read::Session);
+        choice.why.push("read=session: reads are local, because the plan does not ask for read_latest".to_owned());
+    }
+    choice
+}
+
+/// Gives each key the home that it names if each record has a region of its own, and otherwise all keys `home`.
+fn with_nearest_home(table: &Table, choice: Choice, home: &str) -> Choice {
+    let mut choice = choice.with_home(home);
     if table.written_from == WrittenFrom::OwnRegion && table.home.is_none() {
         choice.dials.writers = Some(Writers::Home(Home::Segment(2)));
         choice.why.push(format!("each key names its home region: {}:{home}:42", table.name));
     } else {
         let reason = if table.home.is_some() { "as the plan specifies" } else { "which is closest to most requests" };
         choice.why.push(format!("its home is {home}, {reason}"));
-    }
-    if !table.read_latest {
-        choice.dials.read = Some(Read::Session);
-        choice.why.push("read=session: reads are local, because the plan does not ask for read_latest".to_owned());
     }
     choice
 }

@@ -1,7 +1,7 @@
 //! Advice for a table that the running cluster already has. Programs depend on its home, merge rule and placement, so
 //! the planner never changes these. It only strengthens `ack` and `read` where a requirement of the plan needs that.
 
-use lc_policy::{Ack, Dial, Measured, Placement, Policy, Preset, Read, Writers, explain};
+use lc_policy::{Ack, Dial, Durability, Measured, Placement, Policy, Preset, Read, Writers, explain};
 
 use crate::answers::Answer;
 use crate::distances::Distances;
@@ -10,7 +10,7 @@ use crate::{Plan, Table};
 /// The dials that a running table should have.
 pub(crate) struct Running {
     pub policy: Policy,
-    /// The preset with the same five dials, or `custom`.
+    /// `default` for a table that follows its cluster; otherwise the preset with the same five dials, or `custom`.
     pub preset: &'static str,
     pub why: Vec<String>,
     /// A `table alter` command, or a shell comment if there is nothing to change.
@@ -67,6 +67,7 @@ pub(crate) fn advise(table: &Table, declared: &Policy, fresh: &Policy, distances
             && [Dial::Ack, Dial::Merge, Dial::Read].iter().all(|dial| dials.setting(*dial) == policy.setting(*dial))
     };
     let preset = table.preset.into_iter().chain(Preset::ALL).find(is_same).map_or("custom", |preset| preset.name);
+    let preset = if policy.durability == Durability::Auto { "default" } else { preset };
     Running { policy, preset, why, command }
 }
 
@@ -75,8 +76,12 @@ pub(crate) fn unmet(plan: &Plan, table: &Table, policy: &Policy, sees_every_writ
     let outside =
         plan.regions.iter().find(|region| policy.placement.holds(&region.name) && !table.may_lie_in(&region.name));
     let unmet = [
-        (table.exact && policy.writers == Writers::Any)
-            .then(|| ("exact", "every region executes writes; give the table a home yourself".to_owned())),
+        (table.exact && policy.writers == Writers::Any && policy.durability == Durability::Manual).then(|| {
+            (
+                "exact",
+                format!("every region executes writes; run `lightcone table alter {} --durability auto`", table.name),
+            )
+        }),
         outside.map(|region| ("stays_in", format!("{} stores the table; change its placement yourself", region.name))),
         (table.read_latest && !sees_every_write)
             .then(|| ("read_latest", "a read may miss an acknowledged write; change its dials yourself".to_owned())),

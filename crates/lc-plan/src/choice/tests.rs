@@ -12,10 +12,28 @@ fn chosen(regions: &str, table: &str) -> String {
     let choice = choice(&plan, &plan.tables[0], &Distances::of(&plan));
     let applied = choice.dials.apply(&lc_policy::Policy::default());
     let dials = choice.dials.dials().map(|dial| format!(" {dial}={}", applied.setting(dial)));
-    format!("{}{}", choice.preset.name, dials.collect::<String>())
+    format!("{}{}", choice.name(), dials.collect::<String>())
 }
 
-/// The rules of thumb, one after the other.
+#[test]
+fn the_default_dials_are_given_up_only_for_a_reason_in_the_plan() {
+    for (table, expected) in [
+        ("", "default writers=home(us-east) durability=auto"),
+        ("exact = true\nread_latest = true\nmay_lose_s = 0", "default writers=home(us-east) durability=auto"),
+        ("write_ms = 400\nread_ms = 400", "default writers=home(us-east) durability=auto"),
+        ("written_from = \"own-region\"", "default writers=home(segment(2)) durability=auto"),
+        ("stays_in = \"EU\"", "default writers=home(eu-west) placement=[eu-west] durability=auto"),
+        ("read_latest = true\nwrites_percent = 1", "global writers=home(us-east)"),
+        ("write_ms = 20", "crdt"),
+        ("read_ms = 20", "crdt"),
+        ("may_lose_s = 1", "crdt"),
+        ("conflicts_percent = 8", "crdt"),
+    ] {
+        assert_eq!(chosen(REGIONS, table), expected, "{table}");
+    }
+}
+
+/// The rules of thumb for a plan that accepts a loss, one after the other.
 #[test]
 fn each_need_has_its_pattern() {
     for (table, expected) in [
@@ -37,7 +55,7 @@ fn each_need_has_its_pattern() {
         ("stays_in = \"EU\"", "partitioned writers=home(eu-west) placement=[eu-west]"),
         ("stays_in = [\"eu\", \"us\"]", "crdt placement=[eu-west, us-east]"),
     ] {
-        assert_eq!(chosen(REGIONS, table), expected, "{table}");
+        assert_eq!(chosen(REGIONS, &format!("may_lose_s = 1\n{table}")), expected, "{table}");
     }
 }
 
@@ -53,18 +71,18 @@ fn ack_follows_from_what_may_be_lost() {
         ("may_lose_s = 0\nwritten_from = \"one-region\"", "active-passive writers=home(us-east) ack=regions(2)"),
         ("may_lose_s = 0\nread_latest = true", "leaderless merge=typed"),
     ] {
-        assert_eq!(chosen(REGIONS, table), expected, "{table}");
+        assert_eq!(chosen(REGIONS, &format!("conflicts_percent = 1\n{table}")), expected, "{table}");
     }
 }
 
 #[test]
 fn users_in_one_region_without_further_wishes_need_no_other_one() {
     let regions = "[regions.us-east]\nrequests_per_s = 900\n[regions.eu-west]\n[regions.ap-northeast]\n";
-    assert_eq!(chosen(regions, ""), "crdt placement=[us-east]");
+    assert_eq!(chosen(regions, "write_ms = 20"), "crdt placement=[us-east]");
     // Another one for disasters only.
-    assert_eq!(chosen(regions, "back_within_s = 60"), "crdt");
+    assert_eq!(chosen(regions, "write_ms = 20\nback_within_s = 60"), "crdt");
     assert_eq!(
-        chosen(regions, "back_within_s = 60\nwritten_from = \"one-region\""),
+        chosen(regions, "write_ms = 20\nback_within_s = 60\nwritten_from = \"one-region\""),
         "active-passive writers=home(us-east)"
     );
 }

@@ -1,7 +1,7 @@
 use super::Pattern;
 use crate::{Forecast, Plan, forecast};
 
-const THREE: &str = "writes_percent = 10\nvalue_bytes = 960\n[figures]\ngrowth_percent = 0\n\
+const THREE: &str = "may_lose_s = 1\nwrites_percent = 10\nvalue_bytes = 960\n[figures]\ngrowth_percent = 0\n\
     [regions.us-east]\nrequests_per_s = 1000\n[regions.eu-west]\nrequests_per_s = 1000\n[regions.ap-northeast]\nrequests_per_s = 1000\n";
 
 fn of(prices: &str) -> Forecast {

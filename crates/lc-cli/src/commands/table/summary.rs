@@ -156,6 +156,9 @@ fn concurrent(dials: &Value) -> Option<String> {
     if has_home(dials) {
         return Some("are executed in order by the primary".to_owned());
     }
+    if dials["durability"] == "auto" {
+        return Some("are executed in order by this server; the table gets a home when another node joins".to_owned());
+    }
     let merge = dials["merge"].as_str()?;
     let becomes = match merge {
         "typed" => {

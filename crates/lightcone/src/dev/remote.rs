@@ -19,6 +19,10 @@ use super::spares;
 use crate::Error;
 use crate::cli::DevOptions;
 use crate::commands::join::answer::remote_toml;
+use crate::commands::region::remote_tables;
+
+/// The active-active table that the remote regions write.
+const TABLE: &str = "space";
 
 /// The remote regions of a dev cluster. Their processes end when this is dropped.
 pub struct Remotes {
@@ -26,6 +30,8 @@ pub struct Remotes {
     /// The other nodes: id, region, link port and HTTP API.
     near: Vec<(u16, String, u16, NodeApi)>,
     processes: Vec<Child>,
+    /// False if `default` is active-active.
+    needs_table: bool,
 }
 
 struct Remote {
@@ -64,7 +70,8 @@ impl Remotes {
         };
         let near = plan.members.iter().map(|it| (it.node_id, it.place.region.clone(), it.link_port, it.api()));
         let regions = (plan.regions().len() as u16..).zip(names).map(remote).collect::<Result<_, Error>>()?;
-        Ok(Remotes { regions, near: near.collect(), processes: Vec::new() })
+        let needs_table = options.keys == lc_policy::Keys::Consistent;
+        Ok(Remotes { regions, near: near.collect(), processes: Vec::new(), needs_table })
     }
 
     /// Adds the regions to the cluster, unless an earlier run has, and starts their nodes. Returns a line for each.
@@ -80,6 +87,11 @@ impl Remotes {
             let sql = remote.sql_port.map(|port| format!(", SQL {port}")).unwrap_or_default();
             text +=
                 &format!("{name} (remote): RESP {resp_port}, HTTP {http_port}{sql}, {delay:.1?} away by {carrier}\n");
+        }
+        if self.needs_table && !self.regions.is_empty() {
+            text += &format!(
+                "remote regions write locally to the active-active table `{TABLE}`, as in `SET {TABLE}:1 x`\n"
+            );
         }
         for remote in &self.regions {
             // A node without a link is healthy only after its first bundle.
@@ -106,6 +118,9 @@ impl Remotes {
     async fn join(&self, remote: &Remote) -> Result<(u64, u16), Error> {
         if let Some(known) = spares::joined(&remote.directory) {
             return Ok(known);
+        }
+        if self.needs_table {
+            remote_tables::create(&self.near[0].3.endpoint()?, TABLE).await?;
         }
         let wish = json!({ "region": remote.name, "remote": { "delay_ms": remote.link_delay_ms() } });
         let link_port = link_ports::reserve()?;

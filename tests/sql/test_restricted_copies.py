@@ -27,6 +27,7 @@ CREATE FUNCTION fill() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN NEW.iban := ib
 CREATE VIEW inbox AS SELECT '' AS iban; CREATE TRIGGER t INSTEAD OF INSERT ON inbox FOR EACH ROW EXECUTE FUNCTION redirect();
 CREATE TABLE routed (iban text); CREATE TRIGGER t BEFORE INSERT ON routed FOR EACH ROW EXECUTE FUNCTION redirect();
 CREATE TABLE filled (iban text); CREATE TRIGGER t BEFORE INSERT ON filled FOR EACH ROW EXECUTE FUNCTION fill();
+CREATE TABLE notes AS SELECT text '' AS note;
 CREATE TABLE defaulted (id int, iban text DEFAULT iban())
 """
 # The last statement of each makes the copy.
@@ -70,7 +71,7 @@ DDL_COPIES = [
     f'ALTER TABLE users SET LOCALITY REGIONAL IN "{US}"',
     "ALTER TABLE archive ADD other text DEFAULT iban()",
     "ALTER TABLE archive ADD other text DEFAULT volatile_iban()",
-    "ALTER TABLE archive ALTER iban TYPE varchar USING iban()",
+    "ALTER TABLE notes ALTER note TYPE varchar USING iban()",
     "CREATE TABLE named PARTITION OF split FOR VALUES IN (iban())",
     "DO $$ BEGIN EXECUTE format('COMMENT ON TABLE archive IS %L', iban()); END $$",
 ]
@@ -198,3 +199,20 @@ def test_new_tables_stay_in_the_super_region_of_the_primary_region(regional_clus
     regional[US].alter(f'SET PRIMARY REGION "{US}"')
     regional_cluster.wait_converged(has_restricted_data=True)
     assert [bool(files_with_canaries(regional_cluster.directory(it), secret)) for it in (US, EU, AP)] == [False, True, False]
+
+
+def test_a_migration_records_itself_in_a_restricted_table(regional):
+    for change in (f'SET PRIMARY REGION "{EU}"', RESTRICT):
+        regional[US].alter(change)
+    client, other = regional[EU].connect(), regional[EU].connect()
+    client.execute("CREATE TABLE migrations (name text PRIMARY KEY); CREATE TABLE large AS SELECT generate_series(0, 10000) n")
+    for name in ("first", "second"):
+        with client.transaction():
+            client.execute(f"CREATE TABLE {name} (name text REFERENCES migrations)")
+            other.execute("INSERT INTO large VALUES (0)")
+            client.execute("INSERT INTO migrations VALUES (%s)", [name])
+            client.execute(f"INSERT INTO {name} TABLE migrations")
+    assert other.execute("TABLE migrations ORDER BY 1").fetchall() == other.execute("TABLE second ORDER BY 1").fetchall() == [("first",), ("second",)]
+    assert (failure(other, "INSERT INTO migrations VALUES ('first')"), failure(regional[US].connect(), "TABLE migrations")) == ("23505", "42501")
+    assert failure(client, "CREATE TABLE third (); INSERT INTO migrations VALUES ('third'); INSERT INTO large VALUES (1)") == "0A000"
+    assert (failure(other, "TABLE third"), value(other, "SELECT count(*) FROM migrations")) == ("42P01", 2)

@@ -20,6 +20,7 @@
 
 mod attempt;
 mod backfill;
+mod beside_ddl;
 mod build;
 mod bulk;
 mod checks;
@@ -55,6 +56,7 @@ use lc_sql_types::{Result, bail};
 
 pub(crate) use attempt::{batched, is_local, local, readable, request_rerun, rerunnable, still_recovering};
 pub(crate) use backfill::Backfill;
+pub(crate) use beside_ddl::move_restricted_tables;
 pub(crate) use build::{
     build_index, has_label, has_misplaced_row, rebuild_index, record_versions, require_unique_across_partitions,
     rewrite, validate_constraint, validate_not_null,

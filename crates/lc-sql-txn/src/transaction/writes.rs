@@ -180,6 +180,15 @@ impl Transaction {
         progress.created.get(&storage.base()).is_some_and(|new| progress.savepoints.last() < Some(&new.created_at))
     }
 
+    /// The older maps that the transaction has written, if it has also changed the schema.
+    pub fn written_beside_ddl(&self) -> Vec<StorageId> {
+        let (buffer, progress) = (self.buffer.borrow(), self.progress.borrow());
+        if buffer.map(StorageId::SCHEMA).is_none() {
+            return Vec::new();
+        }
+        buffer.storages().filter(|storage| !progress.created.contains_key(&storage.base())).collect()
+    }
+
     /// Moves the writes to new maps from the buffer to the storage.
     pub(super) fn fill(&self) -> Result<()> {
         let new: Vec<StorageId> = self.progress.borrow().created.keys().copied().collect();

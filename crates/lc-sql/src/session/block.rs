@@ -133,6 +133,10 @@ impl Session {
         if !self.state.dropped_at_commit.is_empty() {
             crate::ddl::drop_at_commit(&mut self.schema_context()?)?;
         }
+        let written = self.txn.written_beside_ddl();
+        if written.iter().any(|storage| storage.partition() != lc_sql_txn::Partition::MAIN) {
+            table::move_restricted_tables(&mut self.schema_context()?, &written)?;
+        }
         if let Some(cluster) = self.state.host.cluster().filter(|_| !self.state.moved_into.is_empty()) {
             self.txn.lock(MOVES_LOCK, LockMode::RowExclusive, LockWait::Wait)?;
             for &created_ms in &self.state.moved_tables {

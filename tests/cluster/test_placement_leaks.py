@@ -155,3 +155,36 @@ def test_a_worker_in_a_removed_region_gets_an_error_and_no_job(cluster: Cluster)
         with pytest.raises(redis.ResponseError, match="ELSEWHERE"):
             popped.result()
     assert inside.lrange("jobs:queue", 0, -1) == ["job"]
+
+
+def test_no_command_or_script_copies_restricted_data_without_the_flag(cluster: Cluster) -> None:
+    for table in ("papers", "db1"):
+        restrict(cluster, table)
+    client, copy = cluster.redis(INSIDE), "return redis.call('SET', KEYS[2], redis.call('GET', KEYS[1]))"
+    client.mset({"papers:s": "CANARY", "db1:k": "CANARY"})
+    client.rpush("papers:l", "CANARY")
+    client.sadd("papers:m", "CANARY")
+    client.zadd("papers:z", {"CANARY": 1})
+    client.pfadd("papers:p", "CANARY")
+    client.geoadd("papers:g", (10, 60, "CANARY"))
+    function = f"local function copy(KEYS) {copy} end redis.register_function('plain', copy) "
+    client.function_load(f"#!lua name=copies\n{function}redis.register_function{{function_name='flagged', callback=copy, flags={{'copy-restricted'}}}}")
+    lines = """
+        COPY papers:s open:1; RENAME papers:s open:1; RENAMENX papers:s open:1; BITOP OR open:1 papers:s; PFMERGE open:1 papers:p;
+        LMOVE papers:l open:1 LEFT LEFT; BLMOVE papers:l open:1 LEFT LEFT 1; RPOPLPUSH papers:l open:1; SORT papers:l ALPHA STORE open:1;
+        SMOVE papers:m open:1 CANARY; SUNIONSTORE open:1 open:m papers:m; SINTERSTORE open:1 papers:m; SDIFFSTORE open:1 papers:m;
+        ZUNIONSTORE open:1 2 open:z papers:z; ZRANGESTORE open:1 papers:z 0 -1; GEORADIUS papers:g 10 60 1 km STORE open:1;
+        GEOSEARCHSTORE open:1 papers:g FROMMEMBER CANARY BYRADIUS 1 km; FCALL plain 2 papers:s open:1
+    """
+    scripts = [["EVAL", it, 2, "papers:s", "open:1"] for it in (copy, "return redis.call('PUBLISH', 'news', redis.call('GET', KEYS[1]))")]
+    for words in [*map(str.split, lines.split(";")), *scripts]:
+        with pytest.raises(redis.ResponseError, match="would copy data of table papers"):
+            client.execute_command(*words)
+    for words in (["MOVE", "k", 0], ["COPY", "k", "k", "DB", 0]):
+        with pytest.raises(redis.ResponseError, match="would copy data of table db1"):
+            cluster.redis(INSIDE, db=1).execute_command(*words)
+    assert client.pipeline().get("papers:s").set("open:2", "public").execute() == ["CANARY", True]
+    assert client.copy("papers:s", "papers:t") and client.lmpop(2, "open:l", "papers:l", direction="LEFT")
+    assert files_with_canary(cluster, OUTSIDE) == []
+    assert client.eval(f"#!lua flags=copy-restricted\n{copy}", 2, "papers:s", "open:1") and client.fcall("flagged", 2, "papers:s", "open:2")
+    wait_until(lambda: cluster.redis(OUTSIDE).mget("open:1", "open:2") == ["CANARY"] * 2, "us-east has the allowed copies")

@@ -43,7 +43,7 @@ def join(nodes, signer: Node, region: str) -> Node:
 
 def pair(nodes, second_region: str) -> tuple[Node, Node]:
     """Two nodes with the default dials. The first is the primary."""
-    server = serve_sql(first := nodes.init(US))
+    server = serve_sql(first := nodes.init(US, keys="consistent"))
     first.start()
     create_shop(server).close()
     second = join(nodes, first, second_region).start()
@@ -83,7 +83,7 @@ def load(server: Database) -> None:
 
 
 def test_writes_go_on_while_two_new_regions_fetch_the_data(nodes):
-    server = serve_sql(first := nodes.init(US))
+    server = serve_sql(first := nodes.init(US, keys="consistent"))
     first.config.write_text((settings := first.config.read_text()) + SLOW_TRANSFER)
     first.start()
     create_shop(server).close()
@@ -180,7 +180,7 @@ def test_a_copy_that_lacks_commits_never_takes_over(nodes):
 
 
 def test_the_only_node_with_the_data_cannot_be_removed(nodes):
-    first = nodes.init(US).start()
+    first = nodes.init(US, keys="consistent").start()
     nodes.join(first, EU)
     assert "may lack its commits" in lightcone("region", "remove", US, "--at", first.url).stderr
     assert first.redis.incr("n") == 1

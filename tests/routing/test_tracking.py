@@ -4,6 +4,7 @@ import os
 import signal
 import subprocess
 import threading
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -50,25 +51,59 @@ B MSET u:1 1 t:1 1 v:1 1; B SET u:1 2; A SET u:2 1; A RESET|HELLO 3|CLIENT TRACK
 """
 
 
-def play(port: int) -> list[Any]:
+def play(port: int, script: str = SCRIPT) -> list[Any]:
     connections, seen = {"A": Raw(port), "B": Raw(port)}, []
-    for step in SCRIPT.strip().replace("\n", "; ").split("; "):
+    for step in script.strip().replace("\n", "; ").split("; "):
         replies = [(connections[step[0]](line), line) for line in step[2:].split("|")]
         seen.append((step, [reply for reply, line in replies if line != "HELLO 3"], connections["A"].invalidated()))
     return seen
 
 
-def test_replies_and_invalidations_equal_those_of_redis(shared: Cluster, tmp_path: Path) -> None:
+def play_on_redis(directory: Path, script: str = SCRIPT) -> list[Any]:
     port = free_port()
     command = ["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", ""]
-    with subprocess.Popen(command, cwd=tmp_path, stdout=subprocess.DEVNULL) as server:
+    with subprocess.Popen(command, cwd=directory, stdout=subprocess.DEVNULL) as server:
         try:
             wait_until(lambda: Raw(port)("PING"), "Redis starts")
-            expected = play(port)
+            expected = play(port, script)
         finally:
             server.kill()
     assert sum(bool(keys) for _, _, keys in expected) > 15
+    return expected
+
+
+def test_replies_and_invalidations_equal_those_of_redis(shared: Cluster, tmp_path: Path) -> None:
+    expected = play_on_redis(tmp_path)
     assert [pair for pair in zip(expected, play(shared.resp_port("us-east")), strict=True) if pair[0] != pair[1]] == []
+
+
+@pytest.mark.parametrize("region", ["us-east", "eu-west"])
+def test_the_default_table_is_tracked_like_redis(start_cluster: Callable[..., Cluster], tmp_path: Path, region: str) -> None:
+    cluster = start_cluster(keys="consistent", options=["--rtt-scale", "0.1"])
+    # NOLOOP does not cover forwarded writes.
+    script = SCRIPT if region == "us-east" else SCRIPT.replace("A SET o 1; ", "")
+    pairs = zip(play_on_redis(tmp_path, script), play(cluster.resp_port(region), script), strict=True)
+    assert [pair for pair in pairs if pair[0] != pair[1]] == []
+
+
+def test_a_cache_outside_the_home_never_keeps_an_outdated_reply(start_cluster: Callable[..., Cluster]) -> None:
+    """Each write races with the read of its key, whose reply and invalidation come from the home together."""
+    cluster = start_cluster(keys="consistent")
+    home, reader = cluster.redis("us-east"), tracking(cluster.resp_port("eu-west"))
+    for number in range(20):
+        keys = [f"first:{number}", f"pipelined:{number}"]
+        reader.send(*(f"GET {key}" for key in keys))
+        time.sleep(number * 0.004)
+        home.mset(dict.fromkeys(keys, "new"))
+        cached, unseen = {}, list(keys)
+        reader.send(f"SET barrier {number}", "ECHO end")
+        while (reply := reader.read()) != "end":
+            if isinstance(reply, list):
+                cached = {key: value for key, value in cached.items() if key not in reply[1]}
+            elif unseen:
+                cached[unseen.pop(0)] = reply
+        late = reader.invalidated()
+        assert all(value == "new" for key, value in cached.items() if key not in late), (number, cached)
 
 
 def test_a_redirect_reaches_its_target_and_ends_with_either_connection(shared: Cluster) -> None:

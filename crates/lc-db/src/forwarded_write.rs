@@ -201,6 +201,9 @@ impl ForwardedWrite {
         if let Some(lock) = &self.lock {
             return lock.run(txn);
         }
+        if let Some(stored) = again.and_then(|again| again.reply.clone()).filter(|_| self.is_read()) {
+            return repeated_read(&txn.view(), &self.keys(), stored);
+        }
         let before = txn.op_count();
         let reply = again_for(txn, again, |txn| match self.anchor.as_ref().zip(foreign) {
             Some(attempt) => txn.run_across(attempt, |txn| self.run(txn)),
@@ -216,6 +219,12 @@ impl ForwardedWrite {
             txn.note_answer(mark, &reply)?;
         }
         Ok(reply)
+    }
+
+    /// Its reply as an entry stores it; empty if the reply is too long, or placement forbids storing it.
+    pub fn stored_reply(&self, tables: &Tables, reply: &Reply) -> Bytes {
+        let is_storable = tables.restricted().is_empty() || reply_key(tables, &self.keys()).is_some();
+        encoded_if(is_storable, reply).into()
     }
 
     /// Answers a write that its tables do not allow. They may have changed since an earlier attempt with the same id
@@ -333,11 +342,31 @@ pub(crate) fn again_for(
 
 /// A reply as it is kept for a repeated question; empty: it is too long, or placement forbids storing it.
 pub(crate) fn kept(txn: &Txn<'_>, reply: &Reply) -> Vec<u8> {
+    encoded_if(!txn.reply_scope.is_unstorable, reply)
+}
+
+fn encoded_if(is_storable: bool, reply: &Reply) -> Vec<u8> {
     let mut bytes = Vec::new();
-    if reply.bytes() <= KEPT_BYTES_MAX && !txn.reply_scope.is_unstorable {
+    if is_storable && reply.bytes() <= KEPT_BYTES_MAX {
         reply.encode(&mut bytes);
     }
     bytes
+}
+
+/// Answers a read with the reply that a failed primary has stored for it.
+pub(crate) fn repeated_read(view: &View<'_>, keys: &[&[u8]], stored: Bytes) -> Result<Reply, Error> {
+    if stored.is_empty() {
+        return Err(Error::Unavailable(
+            "the primary failed, and later writes of the pipeline were applied, but the reply to this read was too long \
+             to be stored; read again"
+                .to_owned(),
+        ));
+    }
+    // The reply may show writes that are not committed yet. Reading their keys makes it wait for them.
+    for key in keys {
+        view.head(key)?;
+    }
+    Reply::decode(&mut Reader::new(stored)).map_err(|malformed| Error::Rows(malformed.into()))
 }
 
 /// Matches no key. The shard that has watched a key cannot tell of changes after the key has moved.

@@ -13,8 +13,6 @@ use crate::{Again, Error, ForwardedWrite, LockMode, RecordAccess, Reply, Txn};
 #[derive(Default)]
 pub(crate) struct ForwardingState {
     phase: Phase,
-    /// How many of the next commands were forwarded ahead of their turn.
-    ahead: usize,
     /// Set if the current write was forwarded to a primary that has failed, and this node has become the primary.
     earlier: Option<Box<Again>>,
 }
@@ -42,7 +40,7 @@ pub struct Forwardable {
 
 impl Forwardable {
     /// Lets the reply be as large as one that this node makes itself.
-    fn for_client_of(mut self, engine: &dyn RecordAccess) -> Forwardable {
+    pub(crate) fn for_client_of(mut self, engine: &dyn RecordAccess) -> Forwardable {
         let has_parts = engine.tables().level() >= Level::SAFE_DEFAULTS;
         self.write.reply_limits = has_parts.then(|| engine.host().bounds().reply_limits());
         self
@@ -52,7 +50,7 @@ impl Forwardable {
 impl ForwardingState {
     /// Whether no command of the connection is waiting or forwarded.
     pub(crate) fn is_idle(&self) -> bool {
-        self.phase == Phase::Local && self.ahead == 0 && self.earlier.is_none()
+        self.phase == Phase::Local && self.earlier.is_none()
     }
 
     /// Whether the current command waits for its primary.
@@ -75,25 +73,12 @@ impl ForwardingState {
         self.earlier.as_deref()
     }
 
-    /// Whether the writes behind the current one can be forwarded too.
-    pub(crate) fn can_forward_ahead(&self) -> bool {
-        self.is_forwarded() && self.ahead == 0
-    }
-
-    /// Begins an execution. Returns the reply if the command was forwarded ahead; `seen` gets the entry that it names.
+    /// Begins an execution. Returns whether it is the first one of its command.
     #[cold]
-    pub(crate) fn begin(&mut self, engine: &mut dyn RecordAccess, seen: &mut VersionVector) -> Option<Reply> {
+    pub(crate) fn begin(&mut self) -> bool {
         let is_new = self.phase == Phase::Local;
         self.phase = if self.is_forwarded() { Phase::Resumed } else { Phase::Local };
-        if self.ahead == 0 || !is_new {
-            return None;
-        }
-        let outcome = engine.next_ahead();
-        if outcome != Err(Error::Later) {
-            self.ahead -= 1;
-            self.take_outcome(engine, &outcome, seen);
-        }
-        outcome.unwrap_or_else(|error| Some(Reply::Error(error)))
+        is_new
     }
 
     /// Ends an execution. `is_later`: the command will be executed again.
@@ -167,12 +152,15 @@ impl ForwardingState {
         outcome
     }
 
-    /// Forwards the next write of a pipeline before its turn. False: neither it nor any write behind it may be sent yet.
-    pub(crate) fn forward_ahead(&mut self, engine: &mut dyn RecordAccess, write: Forwardable) -> bool {
-        let write = write.for_client_of(engine);
-        let is_sent = engine.forward_ahead(write);
-        self.ahead += usize::from(is_sent);
-        is_sent
+    /// Takes the outcome of the oldest request that was forwarded before its turn. `None`: it must run as a new command.
+    pub(crate) fn next_ahead(
+        &mut self,
+        engine: &mut dyn RecordAccess,
+        seen: &mut VersionVector,
+    ) -> Result<Option<Reply>, Error> {
+        let outcome = engine.next_ahead();
+        self.take_outcome(engine, &outcome, seen);
+        outcome
     }
 
     fn take_outcome(

@@ -7,6 +7,7 @@ mod flushing;
 mod forwarding;
 mod keyless;
 mod outside;
+mod pipeline;
 pub(crate) mod request_options;
 mod sampler;
 pub(crate) mod sharding;
@@ -122,6 +123,8 @@ pub struct Session {
     /// Those of the current command, see [`ForwardedWrite::stand_ins`].
     stand_ins: Vec<Bytes>,
     next_page: Option<Box<keyless::NextPage>>,
+    /// The commands behind one that was forwarded.
+    pipeline: Option<Box<pipeline::Pipeline>>,
     /// The selected database.
     database: u8,
     /// The database whose keys the next command names: within `MULTI` one that a queued `SELECT` will select.
@@ -185,10 +188,10 @@ impl Session {
     /// The same, without a lookup if the caller has `found` the command.
     fn execute_found(&mut self, found: Option<&'static Command>, words: Args<'_>, engine: &mut dyn Engine) -> Reply {
         let Some((name, args)) = words.split_first() else { return Reply::Error(Error::Syntax) };
-        if !self.caller.routing.is_idle()
-            && let Some(reply) = self.caller.routing.begin(engine, &mut self.caller.required)
+        if (!self.caller.routing.is_idle() || self.pipeline.is_some())
+            && self.caller.routing.begin()
+            && let Some(reply) = self.take_planned(engine)
         {
-            self.count_forwarded(name, args, &reply);
             return reply;
         }
         if words.len() > SHORT_WORDS_MAX {
@@ -223,26 +226,11 @@ impl Session {
         if is_later || !self.caller.routing.is_idle() {
             self.caller.routing.end(is_later);
         }
-        if let Some(tracking) = &mut self.tracking {
-            tracking.command_ended(is_later, self.queue.is_some());
+        if self.tracking.is_some() {
+            self.end_tracked_command(is_later, engine.host());
         }
         self.tally.ends(&reply);
         reply
-    }
-
-    /// Counts a pipelined write that was forwarded before its turn, and so is never dispatched.
-    #[cold]
-    fn count_forwarded(&mut self, name: &[u8], args: Args<'_>, reply: &Reply) {
-        match commands::find(name) {
-            Some(command) if self.names_in == 0 => self.tally.begins(command, args, false),
-            Some(command) => {
-                if let Ok(Named { command, args }) = databases::named(command, args, self.names_in) {
-                    self.tally.begins(command, &refs(&args), false);
-                }
-            }
-            None => {}
-        }
-        self.tally.ends(reply);
     }
 
     fn dispatch(&mut self, name: &[u8], args: Args<'_>, engine: &mut dyn Engine) -> Result<Reply, Error> {

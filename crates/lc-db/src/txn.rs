@@ -797,6 +797,11 @@ impl<'a> Txn<'a> {
         self.emit(Op::Answered { key: Bytes::copy_from_slice(mark), reply: kept(self, reply).into() })
     }
 
+    /// Stores the reply to an earlier request of this write's pipeline. It must follow the write's own reply.
+    pub fn note_earlier_answer(&mut self, mark: Bytes, reply: Bytes) -> Result<(), Error> {
+        self.emit(Op::Answered { key: mark, reply })
+    }
+
     fn emit(&mut self, op: Op) -> Result<(), Error> {
         if self.may_need_marker(&op) {
             return self.emit_with_marker(op);

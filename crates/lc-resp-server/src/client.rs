@@ -74,6 +74,10 @@ impl Client for NodeClient {
         self.connection.wait().await;
     }
 
+    fn yields_to_woken(&self) -> bool {
+        self.connection.yields_to_woken()
+    }
+
     async fn put_back(&mut self, session: &mut Session, words: Words) {
         self.connection.put_back(session, &words).await;
     }

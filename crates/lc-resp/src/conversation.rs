@@ -47,8 +47,14 @@ pub trait Client: Send + 'static {
     /// Returns once enough regions hold the write, or with the error that the client must get instead. Dropping the future changes nothing: the write stays.
     fn held(&mut self, hold: Self::Hold) -> impl Future<Output = Result<(), lc_db::Error>> + Send;
 
-    /// Returns once a command that waits can be executed again. If the future is dropped, the connection must end.
+    /// Returns once a command that waits can be executed again. If the future is dropped, the connection must end, unless
+    /// the command waits for its primary: then the next call continues the wait.
     fn wait(&mut self) -> impl Future<Output = ()> + Send;
+
+    /// Whether the command that waits only lets the blocked clients go first that the connection has woken.
+    fn yields_to_woken(&self) -> bool {
+        false
+    }
 
     /// The client has disconnected while this blocking command waits at another node. Puts back any element that it takes.
     fn put_back(&mut self, session: &mut Session, words: Words) -> impl Future<Output = ()> + Send;
@@ -171,6 +177,8 @@ pub(crate) struct Conversation<S, C: Client> {
     held: Vec<Held<C::Hold>>,
     /// The first request in `input` waits for other regions, and has to be executed again.
     later: bool,
+    /// Where the requests in `input` begin that were not offered to [`Session::forward_ahead`] yet.
+    offered_bytes: usize,
     told: Told,
     settings: Arc<Settings>,
     shares: Shares,
@@ -242,6 +250,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
             replies: 0,
             held: Vec::new(),
             later: false,
+            offered_bytes: 0,
             told: Told::default(),
             settings,
             shares: Shares { input: buffers.share(), output: buffers.share(), told: 0 },
@@ -288,8 +297,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
                     break;
                 }
                 if next == Next::Settle {
-                    if self.session.can_forward_ahead() {
-                        self.forward_ahead();
+                    if self.session.can_forward_ahead() && self.forward_while_waiting().await {
+                        continue;
                     }
                     if !self.settle().await? {
                         return Ok(());
@@ -314,7 +323,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
 
     /// Executes more of a pipeline whose replies wait for other regions, so that its turns share one round trip.
     async fn extend_batch(&mut self, mut next: Next) -> Next {
-        for _ in 1..TURNS_PER_ROUND_TRIP {
+        let (mut turns, mut yields) = (1, 0);
+        while turns < TURNS_PER_ROUND_TRIP {
+            if next == Next::Settle && self.client.yields_to_woken() && yields < YIELDS_PER_ROUND_TRIP {
+                self.client.wait().await;
+                (next, yields) = (self.take_turn(), yields + 1);
+                continue;
+            }
+            turns += 1;
             let (unread, waits) = (self.input.len(), self.held.last().is_some_and(|held| held.hold.is_some()));
             let is_pipeline = self.replies > 1 || unread > 0;
             if !waits || !is_pipeline || next == Next::Settle || self.session.closing || self.batch_is_full(0) {
@@ -574,6 +590,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         }
         self.input = input;
         self.input.advance(done);
+        self.offered_bytes = self.offered_bytes.saturating_sub(done);
         if done > 0 {
             self.be_patient_again();
         }
@@ -582,28 +599,53 @@ impl<S: AsyncRead + AsyncWrite + Unpin + Send, C: Client> Conversation<S, C> {
         next
     }
 
-    /// The first command of the input waits for its primary. The writes behind it in the pipeline are sent after it at once, so that all of
-    /// them together take one round trip.
+    /// The first request of the input waits for its primary. The requests behind it are sent after it as they arrive, so
+    /// that all of them together take one round trip. False: no more can be sent, and the first request still waits.
+    async fn forward_while_waiting(&mut self) -> bool {
+        loop {
+            self.forward_ahead();
+            if !self.session.can_forward_ahead() || !self.reserve_ahead() {
+                return false;
+            }
+            tokio::select! {
+                biased;
+                () = self.client.wait() => return true,
+                count = self.stream.read_buf(&mut self.input) => match count {
+                    Ok(count) if count > 0 => self.read_bytes += count as u64,
+                    // The end of the stream, or an error, shows again when more is needed.
+                    _ => return false,
+                },
+                () = invalidated(&self.invalidations) => return false,
+            }
+        }
+    }
+
+    /// Offers the session the complete requests that it has not seen yet.
     fn forward_ahead(&mut self) {
         self.read_ahead();
         let (input, limits, mut parser) = (std::mem::take(&mut self.input), self.limits(), Parser::default());
-        let mut rest = &input[..];
-        let mut is_first = true;
-        while let Ok(Some(length)) = parser.parse(rest, &limits) {
-            let words = parser.words(&rest[..length]);
-            if !std::mem::take(&mut is_first) && !self.session.forward_ahead(&words, self.client.engine()) {
-                break;
-            }
-            rest = &rest[length..];
+        if !self.session.has_looked_ahead() {
+            self.offered_bytes = parser.parse(&input, &limits).ok().flatten().unwrap_or(input.len());
+        }
+        while let Ok(Some(length)) = parser.parse(&input[self.offered_bytes..], &limits)
+            && self.session.forward_ahead(&parser.words(&input[self.offered_bytes..][..length]), self.client.engine())
+        {
+            self.offered_bytes += length;
         }
         self.input = input;
+    }
+
+    /// Makes space for more of a pipeline. False if enough of it has been read.
+    fn reserve_ahead(&mut self) -> bool {
+        let fits = self.input.len() < AHEAD_BYTES_MAX && self.shares.input.try_hold(self.input.len() + READ_BYTES_MIN);
+        self.input.reserve(if fits { READ_BYTES_MIN } else { 0 });
+        fits
     }
 
     /// Takes what the client has sent already, without waiting for more.
     fn read_ahead(&mut self) {
         let mut context = Context::from_waker(Waker::noop());
-        while self.input.len() < AHEAD_BYTES_MAX && self.shares.input.try_hold(self.input.len() + READ_BYTES_MIN) {
-            self.input.reserve(READ_BYTES_MIN);
+        while self.reserve_ahead() {
             let read = pin!(self.stream.read_buf(&mut self.input));
             match read.poll(&mut context) {
                 Poll::Ready(Ok(count)) if count > 0 => self.read_bytes += count as u64,
@@ -892,7 +934,9 @@ const LONG_INPUT_BYTES: usize = 1024 * 1024;
 const READ_BYTES_MIN: usize = 8 * 1024;
 /// Largest buffer that is added for one read.
 const READ_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// How far a pipeline of forwarded writes is read ahead before the first one is answered.
+/// How far a pipeline of forwarded commands is read ahead before the first one is answered.
 const AHEAD_BYTES_MAX: usize = 256 * 1024;
 /// The first write of a batch is synced only after the last turn, so more turns would delay its acknowledgement.
 const TURNS_PER_ROUND_TRIP: usize = 8;
+/// A yield usually takes a millisecond or two.
+const YIELDS_PER_ROUND_TRIP: usize = 64;

@@ -38,7 +38,7 @@ impl Caller {
         if stand_ins.is_empty() && self.barrier.is_none() {
             return Ok(());
         }
-        self.routing.begin(engine, &mut self.required);
+        self.routing.begin();
         let outcome = self.pass_barrier(engine, stand_ins).and_then(|()| {
             let dials = self.dials(engine, &[])?;
             self.ask(dials.require(&self.required, &[], true)?, engine).map(drop)

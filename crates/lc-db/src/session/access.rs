@@ -182,7 +182,7 @@ impl Session {
         outcome
     }
 
-    fn note_transaction(&mut self, transaction: &[Queued], is_refused: bool) {
+    pub(super) fn note_transaction(&mut self, transaction: &[Queued], is_refused: bool) {
         for Queued { command, args, database } in transaction {
             if let Some((notes, origin)) = self.caller.identity.audit_keys(command.run.writes(), is_refused) {
                 notes.note(Origin { database: *database, ..origin }, command, &refs(args));
@@ -295,12 +295,7 @@ impl Session {
         args: Args<'_>,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        let scoped = match self.restricted_principal() {
-            _ if matches!(command.name, "script" | "function") => None,
-            Some(principal) => Some(principal.confine(command, args, self.names_in)),
-            None => self.audits_scripts().then(|| ScriptScope::attribute(self.user(), command, args, self.names_in)),
-        };
-        let Some(scoped) = scoped else { return self.run_admitted(command, args, engine) };
+        let Some(scoped) = self.scoped_script(command, args) else { return self.run_admitted(command, args, engine) };
         let Named { command, args } = match scoped {
             Err(error) if self.queue.is_some() => databases::refused(&error),
             named => named?,
@@ -308,18 +303,33 @@ impl Session {
         self.run_command(command, &refs(&args), engine)
     }
 
+    /// A script's command in the form that carries its user, if the node that runs it needs that.
+    pub(super) fn scoped_script(&self, command: &'static Command, args: Args<'_>) -> Option<Result<Named, Error>> {
+        match self.restricted_principal() {
+            _ if command.group != Group::Scripts || matches!(command.name, "script" | "function") => None,
+            Some(principal) => Some(principal.confine(command, args, self.names_in)),
+            None => self.audits_scripts().then(|| ScriptScope::attribute(self.user(), command, args, self.names_in)),
+        }
+    }
+
     /// Whether the node that runs a script must know its user.
     fn audits_scripts(&self) -> bool {
         self.caller.identity.audited.as_ref().is_some_and(|audited| !audited.tables.restricted().is_empty())
     }
 
-    /// Whether a pipelined write may be forwarded before its turn. If not, it is checked in its turn.
-    pub(super) fn may_forward_ahead(&self, command: &Command, args: Args<'_>, host: &dyn Host) -> bool {
-        let is_script = command.group == Group::Scripts;
-        let allows = |principal: &Principal| !is_script && principal.check(command, args, self.names_in).is_ok();
-        self.caller.identity.epoch == host.access_epoch()
-            && !(is_script && self.audits_scripts())
-            && self.restricted_principal().is_none_or(allows)
+    /// Whether a pipelined command may be forwarded before its turn. If not, it is checked in its turn.
+    pub(super) fn may_forward_ahead(
+        &self,
+        command: &Command,
+        args: Args<'_>,
+        is_queued: bool,
+        host: &dyn Host,
+    ) -> bool {
+        let allows = |principal: &Principal| match is_queued {
+            true => principal.check_nested(command, args, self.names_in).is_ok(),
+            false => principal.check(command, args, self.names_in).is_ok(),
+        };
+        self.caller.identity.epoch == host.access_epoch() && self.restricted_principal().is_none_or(allows)
     }
 
     /// Notes a command for the audit log, if that is on.

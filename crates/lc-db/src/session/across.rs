@@ -198,7 +198,7 @@ impl Session {
     /// Watches or describes keys for a client of another shard. The reply has an element for each key, or is nil if one
     /// of them has changed or is not watched here any more.
     pub fn serve_watches(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> Reply {
-        self.caller.routing.begin(engine, &mut self.caller.required);
+        self.caller.routing.begin();
         let reply = self.answer_watch_request(words[0] == WATCH, &words[2..], engine).into();
         let is_later = reply == Reply::Error(Error::Later);
         self.caller.routing.end(is_later);

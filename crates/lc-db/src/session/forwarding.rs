@@ -8,16 +8,15 @@ use crate::arguments::Args;
 use crate::caller::NO_LATEST;
 use crate::command_spec::{Command, Run};
 use crate::commands::scripts::eval::no_script;
-use crate::commands::{find, keys_of};
 use crate::consistency::Dials;
 use crate::coordination::needs_coordinator;
-use crate::databases::{named, names_another, unnamed};
-use crate::forwarded_write::{goes_elsewhere, primary_of};
+use crate::databases::unnamed;
+use crate::forwarded_write::{goes_elsewhere, primary_of, repeated_read};
 use crate::key_list::in_one_buffer;
 use crate::routing::Forwardable;
 use crate::session::engine::Engine;
 use crate::session::transaction::Queued;
-use crate::{Error, ForwardedWrite, Reply, View};
+use crate::{Error, ForwardedCommands, ForwardedWrite, Reply, View};
 
 impl Session {
     /// Runs a read on its keys' primary, so that it sees the latest write.
@@ -29,6 +28,9 @@ impl Session {
         dials: &Dials,
         run: &mut dyn FnMut(&View<'_>) -> Result<Reply, Error>,
     ) -> Result<Reply, Error> {
+        if let Some(outcome) = self.earlier_read(engine, keys) {
+            return outcome;
+        }
         let tables = engine.tables();
         if keys.is_empty() || !needs_coordinator(&tables, keys) && primary_of(&tables, keys)? == Primary::Anybody {
             return Err(Error::caller(NO_LATEST));
@@ -40,15 +42,14 @@ impl Session {
                 outcome => return outcome,
             }
         }
-        let asked = || ForwardedWrite { is_transaction: true, ..forwarded(command, args) };
-        let only = |reply: Reply| match reply {
-            Reply::Array(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
-            reply => reply,
-        };
+        let asked = || forwarded_read(command, args);
         if (goes_elsewhere(&tables, engine.node(), keys)? || self.caller.routing.is_resumed())
             && let Some(reply) = self.forward(engine, asked(), dials.ack_timeout_ms)?
         {
             return Ok(only(reply));
+        }
+        if let Some(outcome) = self.earlier_read(engine, keys) {
+            return outcome;
         }
         let ack_requirement = dials.ack_requirement(engine.region(), engine.zone_count())?;
         match engine.read_latest(keys, ack_requirement, run) {
@@ -74,60 +75,11 @@ impl Session {
         self.caller.routing.forward(engine, write, &mut self.caller.required)
     }
 
-    /// Whether the last command waits for another node's decision, so that the ones behind it in a pipeline can be sent after it with
-    /// [`Session::forward_ahead`].
-    pub fn can_forward_ahead(&self) -> bool {
-        // These commands continue after the answer, and must not see the writes behind them.
-        let continues = self.waiting.is_some() || self.flush.is_some() || self.caller.barrier.is_some();
-        self.caller.routing.can_forward_ahead() && !continues
-    }
-
-    /// Forwards the next command of a pipeline too, if its primary is another node. Its reply comes when it is
-    /// executed. If this returns false, neither this command nor a later one may be forwarded yet.
-    pub fn forward_ahead(&mut self, words: Args<'_>, engine: &mut dyn Engine) -> bool {
-        let Some((name, args)) = words.split_first() else { return false };
-        let command = find(name).filter(|command| command.arity.allows(args.len()));
-        let Some(command) = command.filter(|command| command.run.writes() && self.queue.is_none()) else {
-            return false;
-        };
-        // A blocking command is forwarded repeatedly, and the commands after it must wait for it to end.
-        if crate::commands::may_block(command, args) {
-            return false;
-        }
-        if crate::stored_keys::translated(command, args).is_some() {
-            return false;
-        }
-        let is_forwarded =
-            self.may_forward_ahead(command, args, engine.host()) && self.translate_ahead(command, args, engine);
-        if is_forwarded {
-            self.note_access(command, args, self.names_in, None);
-        }
-        is_forwarded
-    }
-
-    fn translate_ahead(&mut self, command: &'static Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
-        if self.names_in == 0 && !names_another(command) {
-            return self.pass_write_ahead(command, args, engine);
-        }
-        // The replies of these name a key, and a reply that was asked for ahead reaches the client as it is.
-        // A flush may take several writes.
-        !matches!(command.name, "lmpop" | "zmpop" | "flushdb")
-            && named(command, args, self.names_in)
-                .is_ok_and(|named| self.pass_write_ahead(named.command, &refs(&named.args), engine))
-    }
-
-    fn pass_write_ahead(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> bool {
-        if !self.is_in_shard(command, args) {
-            return false;
-        }
-        let (tables, keys) = (engine.tables(), keys_of(command, args));
-        if keys.is_empty() || !matches!(primary_of(&tables, &keys), Ok(Primary::Node(node, _)) if node != engine.node())
-        {
-            return false;
-        }
-        let Ok(dials) = self.caller.dials(engine, &keys) else { return false };
-        let write = ForwardedWrite { ack: self.caller.levels().ack, ..forwarded(command, args) };
-        forwardable(write, dials.ack_timeout_ms).is_ok_and(|write| self.caller.routing.forward_ahead(engine, write))
+    /// The reply that a failed primary gave to the current read, if a later write of its pipeline has stored it. A second
+    /// execution would see that write.
+    fn earlier_read(&self, engine: &mut dyn Engine, keys: &[&[u8]]) -> Option<Result<Reply, Error>> {
+        let stored = self.caller.routing.earlier()?.reply.clone()?;
+        Some(engine.read(keys, &mut |view| repeated_read(view, keys, stored.clone())).map(only))
     }
 
     /// The queued transaction, if another node executes it. Commands about the connection stay here. `keys` are those of the queued commands.
@@ -176,11 +128,10 @@ impl Session {
 
     /// Adds the queued commands and their id to `watching`.
     pub(super) fn queued_write(&self, engine: &dyn Engine, watching: ForwardedWrite) -> ForwardedWrite {
-        let queue = self.queue.iter().flatten().filter(|queued| is_of_records(queued));
-        let commands: Vec<_> = queue.map(|queued| words(queued.command, &refs(&queued.args))).collect();
+        let commands = forwarded_commands(self.queue.as_deref().unwrap_or_default());
         let (id, is_limited) = (self.caller.request_id.clone(), self.has_limited_id(engine));
         let (is_transaction, stand_ins) = (!self.is_one_command, self.stand_ins.clone());
-        ForwardedWrite { commands: commands.into(), is_transaction, id, is_limited, stand_ins, ..watching }
+        ForwardedWrite { commands, is_transaction, id, is_limited, stand_ins, ..watching }
     }
 
     /// The reply of `EXEC` from the replies of the commands that another node ran.
@@ -228,6 +179,25 @@ pub(crate) fn is_of_records(queued: &Queued) -> bool {
 /// One command as it is forwarded to the primary.
 pub(super) fn forwarded(command: &Command, args: Args<'_>) -> ForwardedWrite {
     ForwardedWrite { commands: vec![words(command, args)].into(), ..ForwardedWrite::default() }
+}
+
+/// One read as it is forwarded to the primary. [`only`] unwraps its reply.
+pub(super) fn forwarded_read(command: &Command, args: Args<'_>) -> ForwardedWrite {
+    ForwardedWrite { is_transaction: true, ..forwarded(command, args) }
+}
+
+/// The reply to the only command of a transaction.
+pub(super) fn only(reply: Reply) -> Reply {
+    match reply {
+        Reply::Array(replies) => replies.into_iter().next().unwrap_or(Reply::Nil),
+        reply => reply,
+    }
+}
+
+/// The commands of a transaction that its primary runs.
+pub(super) fn forwarded_commands(queue: &[Queued]) -> ForwardedCommands {
+    let of_records = queue.iter().filter(|queued| is_of_records(queued));
+    of_records.map(|queued| words(queued.command, &refs(&queued.args))).collect::<Vec<_>>().into()
 }
 
 fn words(command: &Command, args: Args<'_>) -> Vec<Bytes> {

@@ -4,6 +4,7 @@
 use bytes::Bytes;
 use lc_policy::{Shard, SlotSet, slot_of};
 
+use super::Queued;
 use super::across::{Across, slots_changed};
 use super::transaction::WATCHED_MAX;
 use super::{Engine, Session};
@@ -270,10 +271,13 @@ impl Session {
         Err(error)
     }
 
-    /// Whether a command can be executed in this shard as it is.
-    pub(super) fn is_in_shard(&self, command: &Command, args: Args<'_>) -> bool {
+    /// Whether commands can be executed together in this shard as they are: all their keys are in one of its slots.
+    pub(super) fn are_in_shard(&self, commands: &[Queued]) -> bool {
         let Ownership::Shard(shard) = &self.sharding.ownership else { return true };
-        matches!(common_slot(command, args), Ok(Some(slot)) if shard.slots.contains(slot))
+        let slot_of = |queued: &Queued| common_slot(queued.command, &super::refs(&queued.args)).ok();
+        let mut slots = commands.iter().map(slot_of).filter(|slot| *slot != Some(None));
+        let first = slots.next().flatten();
+        first.flatten().is_some_and(|slot| shard.slots.contains(slot)) && slots.all(|slot| slot == first)
     }
 
     fn foreign_slot(

@@ -18,17 +18,12 @@ pub(crate) struct Tracking {
     pub keeps_exception: bool,
     /// Whether the current command has returned [`crate::Error::Later`].
     has_waited: bool,
+    /// Whether the connection's invalidations are held back, because the current read waits for its primary.
+    is_holding: bool,
     /// Whether the client may cache the reply to the last command.
     is_cached: bool,
     /// For forwarded commands: the connection on which their node gets the invalidations.
     subscriber: Option<u64>,
-}
-
-impl Tracking {
-    pub(super) fn command_ended(&mut self, is_later: bool, in_transaction: bool) {
-        self.has_waited = is_later;
-        self.is_exception &= std::mem::take(&mut self.keeps_exception) || is_later || in_transaction;
-    }
 }
 
 impl Session {
@@ -47,6 +42,29 @@ impl Session {
     /// Tracks the next commands for the node of another shard, which has this tracking connection.
     pub fn track_for(&mut self, subscriber: Option<u64>) {
         self.tracking = subscriber.map(|_| Box::new(Tracking { subscriber, ..Tracking::default() }));
+    }
+
+    /// Ends an execution of a command. While a read is at its primary, no invalidation may overtake the reply: the client
+    /// would cache the older value afterwards.
+    #[cold]
+    pub(super) fn end_tracked_command(&mut self, is_later: bool, host: &dyn Host) {
+        let Some(tracking) = &mut self.tracking else { return };
+        tracking.has_waited = is_later;
+        tracking.is_exception &= std::mem::take(&mut tracking.keeps_exception) || is_later || self.queue.is_some();
+        let holds = tracking.is_cached && self.caller.routing.is_forwarded() && self.waiting.is_none();
+        if std::mem::replace(&mut tracking.is_holding, holds) != holds
+            && let Some(invalidations) = host.invalidations(self.id)
+        {
+            invalidations.hold(holds);
+        }
+    }
+
+    /// Keeps the client from caching the reply to a command that was forwarded before its keys were registered.
+    pub(super) fn track_late(&mut self, command: &Command, args: Args<'_>, engine: &dyn Engine) {
+        let Some(tracking) = &mut self.tracking else { return };
+        tracking.has_waited = true;
+        self.track(command, args, engine);
+        self.end_tracked_command(false, engine.host());
     }
 
     /// Registers the keys that a command is about to read; for `EXEC`, those of the queued commands.
@@ -87,14 +105,18 @@ impl Session {
         // In database 0, every key has its full name.
         let (client, database) = tracking.subscriber.map_or((self.id, database), |subscriber| (subscriber, 0));
         let (keys, tables, chosen) = (keys_of(command, args), engine.tables(), self.caller.levels().read);
+        let level_of = |key: &[u8]| chosen.unwrap_or(tables.of_key(key).policy.read);
+        // Tracking is the client's choice to cache a table with strong reads, unless it has asked for that level itself.
+        let is_of_primary = |key: &&[u8]| chosen.is_none() && level_of(key) == Read::Strong;
         let is_strict = |key: &&[u8]| {
-            let level = chosen.unwrap_or(tables.of_key(key).policy.read);
+            let is_weak = matches!(level_of(key), Read::Eventual | Read::Causal | Read::Session);
             // This region does not see the changes of a table that it does not store.
-            !matches!(level, Read::Eventual | Read::Causal | Read::Session) || !tables.may_hold(engine.region(), key)
+            !is_weak && !is_of_primary(key) || !tables.may_hold(engine.region(), key)
         };
-        // A cache cannot keep a stricter level. A read that has waited may get its reply from another region, and
-        // then the changes of the local rows say nothing about it.
-        if tracking.has_waited || keys.iter().any(is_strict) {
+        // A read that has waited may get its reply from another region, and then the changes of the local rows say nothing
+        // about it. A primary's reply is the exception: it has every write that was applied here before the request.
+        let is_latest = tracking.is_holding && keys.iter().all(is_of_primary);
+        if tracking.has_waited && !is_latest || keys.iter().any(is_strict) {
             tracker.invalidate_for(client, database, &keys);
         } else if tracking.options.mode != TrackingMode::Broadcast {
             tracker.track(client, database, &keys);

@@ -3,7 +3,7 @@
 //! | guarantee | how |
 //! |---|---|
 //! | at most once | a request names the primary's process and term (`terms.rs`); the primary caches its replies (`primary.rs`), and entries carry them to its successor (`reply_cache.rs`) |
-//! | in order | a pipelined request names its predecessor (`sender.rs`) |
+//! | in order | a pipelined request names its predecessor (`sender.rs`); a write's entry has the replies to the reads before it (`unstored_replies.rs`) |
 //! | no element for a client that is gone | the sender confirms before a blocked command pops (`blocked.rs`) |
 //! | the reply arrives | a reply above the sender's limits aborts the write; large ones are kept until received, and travel in parts (`large_replies.rs`) |
 //! | around a partition | a third node relays (`routes.rs`) |
@@ -24,6 +24,7 @@ mod routes;
 mod sender;
 mod terms;
 mod transactions;
+mod unstored_replies;
 
 use bytes::Bytes;
 use lc_core::NodeId;

@@ -147,6 +147,39 @@ fn pipelined_writes_are_executed_in_order_whichever_are_lost() {
 }
 
 #[test]
+fn a_request_that_wrote_nothing_does_not_see_the_later_writes_of_its_pipeline_after_a_failover() {
+    let mut cluster = three_regions();
+    let mut previous = ask(&mut cluster, AFAR, forwarded("LPOP orders:q")).unwrap();
+    for line in ["RPUSHX orders:q early", "RPUSH orders:q job"] {
+        previous = ask_after(&mut cluster, previous, line).unwrap();
+    }
+    cluster.pass(10);
+    cluster.cut_off = Some(AFAR);
+    cluster.pass(50);
+    cluster.unlink(HOME);
+    assert_eq!(read(&cluster, THIRD, "LLEN orders:q"), Reply::Int(1), "the write survives, and all replies are lost");
+    cluster.pass(500);
+    cluster.adopt(tables(3, "home(region-2)", &[]));
+    cluster.pass(1500);
+    assert_eq!(replies(&mut cluster, AFAR), [Reply::Nil, Reply::Int(0), Reply::Int(1)]);
+    assert_eq!(read(&cluster, THIRD, "LRANGE orders:q 0 -1"), Reply::Array(vec![Reply::bulk("job")]));
+}
+
+#[test]
+fn a_reply_without_a_write_is_not_final_before_the_earlier_write_of_its_pipeline() {
+    let mut cluster = three_regions();
+    cluster.partition = Some((HOME, THIRD));
+    let write = ForwardedWrite { ack: Some(lc_policy::Ack::Regions(3)), ..forwarded("SET orders:a x") };
+    let first = ask(&mut cluster, AFAR, write).unwrap();
+    ask_after(&mut cluster, first, "LPOP orders:q").unwrap();
+    cluster.pass(100);
+    assert_eq!(replies(&mut cluster, AFAR), [], "a failover could make the write run again, after the pop");
+    cluster.partition = None;
+    cluster.pass(1800);
+    assert_eq!(replies(&mut cluster, AFAR), [Reply::OK, Reply::Nil]);
+}
+
+#[test]
 fn a_write_for_another_primary_is_not_sent_ahead() {
     let mut cluster = three_regions();
     cluster.adopt(tables(3, "home(segment(2))", &[]));

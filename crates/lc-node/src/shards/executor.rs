@@ -189,7 +189,7 @@ impl Executor {
             if let Some(reply) = self.connection.step(|connection| self.session.execute(&borrowed, connection)) {
                 return Ok(reply);
             }
-            if let Some(rest) = rest.filter(|_| self.session.can_forward_ahead()) {
+            if let Some(rest) = rest.filter(|_| self.session.can_forward_ahead() && !self.session.has_looked_ahead()) {
                 self.forward_ahead(&call.caller, rest.clone());
             }
             self.connection.worked(&mut self.session);
@@ -214,7 +214,7 @@ impl Executor {
         }
     }
 
-    /// Forwards the writes behind one that waits for its primary, so that they share its round trip.
+    /// Forwards the commands behind one that waits for its primary, so that they share its round trip.
     fn forward_ahead(&mut self, caller: &Caller, mut rest: Reader) {
         while let Ok(next) = Call::decode(&mut rest)
             && *next.caller == *caller

@@ -72,7 +72,7 @@ pub(crate) trait Calls: Scenario {
                 if end_wait(self, &mut call) {
                     continue;
                 }
-                if call.session.can_forward_ahead() {
+                if call.session.can_forward_ahead() && !call.session.has_looked_ahead() {
                     self.forward_ahead(index, &mut call);
                 }
                 break;

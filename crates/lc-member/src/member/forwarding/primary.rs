@@ -22,6 +22,7 @@ use super::primary_lookup::Executor;
 use super::recent_writes::RecentWrites;
 use super::routes::Route;
 use super::transactions::across::{owns, serving};
+use super::unstored_replies::UnstoredReplies;
 use crate::member::commit::dependency_on_locks;
 use crate::member::slices::batches::Received;
 use crate::member::{Member, Settled, Ticket};
@@ -52,6 +53,7 @@ pub(super) struct Primary {
 struct SenderState {
     settled_below: u64,
     requests: BTreeMap<u64, State>,
+    unstored: UnstoredReplies,
     last_heard: Time,
 }
 
@@ -104,6 +106,8 @@ struct Execution {
     seed: u64,
     /// The key under which the reply is stored, if every node can read that.
     mark: Option<Bytes>,
+    /// Set for a request of a pipeline.
+    unstored: Option<UnstoredReplies>,
     attempt: Option<lc_db::AttemptId>,
     foreign: Option<Arc<Foreign>>,
     facts: Facts,
@@ -126,6 +130,9 @@ impl Execution {
             Some(step) => step.run(txn, self.facts)?,
             None => request.write.answer_with(txn, (self.mark.as_deref(), again), self.foreign.as_deref())?,
         };
+        if let Some(unstored) = self.unstored.as_ref().filter(|_| txn.op_count() > 0 && txn.next_part().is_none()) {
+            unstored.before(request.after).try_for_each(|(mark, reply)| txn.note_earlier_answer(mark, reply))?;
+        }
         let in_parts = request.write.reply_limits.map_or(0, ReplyLimits::encoded_bytes_max);
         let bytes = reply.encoded_bytes(in_parts.max(PAYLOAD_BYTES_MAX))?;
         // A sender of an earlier release never reports that a reply has arrived.
@@ -208,6 +215,13 @@ impl Primary {
         }
     }
 
+    /// Keeps the reply to a request that has written nothing, for the next write of its pipeline.
+    fn keep_unstored(&mut self, origin: &Origin, after: Option<u64>, mark: Bytes, reply: Bytes) {
+        if let Some(sender) = self.senders.get_mut(&(origin.route.node, origin.asker)) {
+            sender.unstored.insert(origin.id, after, mark, reply);
+        }
+    }
+
     /// The state of a request's sender, without the requests that it has settled.
     fn sender(&mut self, now: Time, node: NodeId, request: &WriteRequest) -> &SenderState {
         if !self.senders.contains_key(&(node, request.asker)) {
@@ -221,6 +235,7 @@ impl Primary {
         let sender = self.senders.entry((node, request.asker)).or_default();
         (sender.settled_below, sender.last_heard) = (sender.settled_below.max(request.settled_below), now);
         sender.requests = sender.requests.split_off(&sender.settled_below);
+        sender.unstored.forget_below(sender.settled_below);
         sender
     }
 
@@ -595,6 +610,11 @@ impl Member {
             ack_requirement.filter(|ack| dot != before || shows_earlier && self.lacks_copies(&keys, ack));
         let ticket = self.hold_reply(now, (dependency, before), ack_requirement);
         if dot == before {
+            if self.tables.level() >= Level::SAFE_DEFAULTS && write.across.is_none() {
+                let (mark, stored) =
+                    (self.mark_of_request(request, origin.id), write.stored_reply(&self.tables, &reply));
+                self.exchange.forwarding.primary.keep_unstored(origin, request.after, mark, stored);
+            }
             // The connection's next read must not be older than the rows behind this reply.
             let entry = match write.step() {
                 Some(step) => serving::last_entries(self, step),
@@ -611,9 +631,11 @@ impl Member {
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {
         let is_noted = request.is_noted || self.tables.level() >= Level::ANSWERS;
         let primary = &self.exchange.forwarding.primary;
+        let sender = primary.senders.get(&(origin.route.node, origin.asker));
         Execution {
             seed: origin.id ^ primary.process,
             mark: is_noted.then(|| self.mark_of_request(request, origin.id)),
+            unstored: request.after.and(sender).map(|sender| sender.unstored.clone()),
             attempt: self.exchange.forwarding.executing_attempt().copied(),
             foreign: self.exchange.forwarding.transactions.executing_foreign(),
             facts: request.write.step().map(|step| serving::facts(self, step)).unwrap_or_default(),

@@ -37,15 +37,20 @@ struct Cached {
 }
 
 impl ReplyCache {
-    /// Caches the reply in an entry that has been applied.
+    /// Caches the replies in an entry that has been applied.
     pub(crate) fn applied(&mut self, now: Time, entry: &Entry) {
-        // The reply is the last op of its write.
-        let Some(Op::Answered { key, reply }) = entry.ops.last() else { return };
-        // A copy, because the entry's bytes are a part of a larger frame.
-        let (key, reply) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(reply));
-        self.bytes += key.len() + reply.len() + REPLY_BYTES;
-        self.order.push_back((now, key.clone()));
-        self.by_mark.insert(key, Cached { dot: entry.dot, reply, anchor: entry.anchor().map(Box::from) });
+        // Replies are the last ops of their write.
+        for op in entry.ops.iter().rev() {
+            let Op::Answered { key, reply } = op else { break };
+            // A copy, because the entry's bytes are a part of a larger frame.
+            let (key, reply) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(reply));
+            self.bytes += key.len() + reply.len() + REPLY_BYTES;
+            self.order.push_back((now, key.clone()));
+            let cached = Cached { dot: entry.dot, reply, anchor: entry.anchor().map(Box::from) };
+            if let Some(replaced) = self.by_mark.insert(key.clone(), cached) {
+                self.bytes -= key.len() + replaced.reply.len() + REPLY_BYTES;
+            }
+        }
         while self.bytes > BYTES_MAX {
             let Some((at, key)) = self.order.pop_front() else { return };
             if let Some(Cached { reply, .. }) = self.by_mark.remove(&key) {
@@ -162,14 +167,9 @@ impl ReplyCache {
 impl Member {
     /// Whether a stranded write was applied after all, because its sender retried it at the new primary.
     pub fn counts_after_all(&self, stranded: &Entry) -> Result<bool, lc_db::Error> {
-        for op in &stranded.ops {
-            if let Op::Answered { key, .. } = op
-                && View::new(&self.records, NEVER_ENDED, 0).string(key)?.is_some()
-            {
-                return Ok(true);
-            }
-        }
-        Ok(false)
+        // Further replies are those of earlier requests in the write's pipeline.
+        let own = stranded.ops.iter().find(|op| matches!(op, Op::Answered { .. })).and_then(Op::key);
+        own.map_or(Ok(false), |key| Ok(View::new(&self.records, NEVER_ENDED, 0).string(key)?.is_some()))
     }
 
     /// Whether another write with a stranded write's request id has been applied.

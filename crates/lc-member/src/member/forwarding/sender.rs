@@ -58,10 +58,23 @@ struct Write {
     /// is unknown or its connection executes it locally, and no primary may execute this write.
     after: Option<Ticket>,
     next: Option<Ticket>,
+    /// A reply without a write that has arrived before the reply to `after`. A failover can still make that request run
+    /// again, and this one must then run again after it.
+    overtaking: Option<Box<Arrived>>,
+    /// The size of the large replies to earlier requests of its pipeline, which its client may not have read yet.
+    earlier_reply_bytes: usize,
     /// Whether the client of a blocking command has disconnected.
     is_cancelled: bool,
     wan_bytes: u64,
     parts: Assembly,
+}
+
+/// An outcome other than a refusal.
+struct Arrived {
+    /// The node and the process that have sent it.
+    from: (NodeId, u64),
+    outcome: ForwardOutcome,
+    frame_bytes: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -153,11 +166,36 @@ impl Sender {
     /// write, which a failover can still make run again, so the next write follows that one.
     fn release_next(&mut self, ended: &Write) {
         if let Some(next) = ended.next.and_then(|next| self.writes.get_mut(&next)) {
-            next.after = ended.after;
+            (next.after, next.earlier_reply_bytes) = (ended.after, ended.earlier_reply_bytes);
         }
         if let Some(previous) = ended.after.and_then(|previous| self.writes.get_mut(&previous)) {
             previous.next = ended.next;
         }
+    }
+
+    /// Removes the writes that an outcome ends: its own, and those behind it whose replies have overtaken it.
+    fn end_in_order(&mut self, ticket: Ticket, arrived: Arrived) -> Vec<(Ticket, Write, Arrived)> {
+        let (mut ended, mut next) = (Vec::new(), Some((ticket, arrived)));
+        while let Some((ticket, arrived)) = next.take()
+            && let Some(mut write) = self.writes.remove(&ticket)
+        {
+            if let ForwardOutcome::Reply { held_by, .. } = arrived.outcome {
+                let is_overtaking = write.after.is_some_and(|after| self.writes.contains_key(&after));
+                if is_overtaking && (held_by == 0 || write.write.is_read()) {
+                    write.overtaking = Some(Box::new(arrived));
+                    self.writes.insert(ticket, write);
+                    break;
+                }
+                if arrived.frame_bytes > CACHED_BYTES_MAX {
+                    write.earlier_reply_bytes += arrived.frame_bytes;
+                }
+                self.release_next(&write);
+                let overtaking = write.next.and_then(|next| self.writes.get_mut(&next)?.overtaking.take());
+                next = write.next.zip(overtaking.filter(|it| it.from == arrived.from).map(|it| *it));
+            }
+            ended.push((ticket, write, arrived));
+        }
+        ended
     }
 
     /// The Unix ms at a past time; 0: unknown.
@@ -242,6 +280,8 @@ impl Member {
             attempts: 0,
             after,
             next: None,
+            overtaking: None,
+            earlier_reply_bytes: 0,
             is_cancelled: false,
             wan_bytes: 0,
             parts: Assembly::default(),
@@ -389,6 +429,13 @@ impl Member {
             (Executor::Here, None) => Step::Settle(Settled::Here(write.delivered(now))),
             // The connection forwards it again when its turn comes.
             (_, None) if is_detached && !write.is_after_failover => Step::Settle(Settled::Here(write.delivered(now))),
+            // The same keeps a pipeline of large reads from filling this node's memory.
+            (_, None) if write.earlier_reply_bytes > PIPELINE_REPLY_BYTES_MAX && !write.is_after_failover => {
+                Step::Settle(Settled::Here(write.delivered(now)))
+            }
+            (_, Some(sent)) if write.overtaking.is_some() && previous.flatten().is_some() && !is_replaced(&sent) => {
+                Step::Wait
+            }
             (Executor::There(..), None) if is_detached => Step::Settle(Settled::Failed(primary_failed())),
             (Executor::There(node, _), None) if write.may_go_to(node, now) && is_next_at(node) => Step::Send(node),
             (Executor::There(node, _), Some(sent)) if node != sent.to && is_replaced(&sent) => {
@@ -464,11 +511,9 @@ impl Member {
         if self.records.awaits_record(&self.settings, &mark) {
             return Step::Wait;
         }
-        let again = if write.write.is_read() {
-            None
-        } else {
-            self.exchange.answered.again(&self.tables, &self.records, write.first_sent, write.is_noted, mark)
-        };
+        let again = self.exchange.answered.again(&self.tables, &self.records, write.first_sent, write.is_noted, mark);
+        // A read needs only a reply that a later write of its pipeline has stored.
+        let again = again.filter(|again| again.reply.is_some() || !write.write.is_read());
         if again.is_none() && !write.write.is_repeatable() {
             return Step::Settle(Settled::Failed(primary_failed()));
         }
@@ -511,7 +556,7 @@ impl Member {
         if let Some(write) = self.exchange.forwarding.sender.writes.get_mut(&ticket) {
             write.sent = Some(Sent { retry_at, ..earlier.unwrap_or(first) });
             (write.first_sent, write.is_noted, write.is_after_failover) = (first_sent, is_noted, is_after_failover);
-            write.attempts += 1;
+            (write.attempts, write.overtaking) = (write.attempts + 1, None);
             write.wan_bytes += frame.len() as u64;
         }
         route.send_frame(&self.settings, &self.tables, frame, label, out);
@@ -535,7 +580,6 @@ impl Member {
         (outcome, bytes): (ForwardOutcome, usize),
     ) {
         self.exchange.forwarding.routes.set_process(from, process);
-        let confirms_receipt = bytes > CACHED_BYTES_MAX && addresses_requests(&self.tables);
         let sender = &mut self.exchange.forwarding.sender;
         let Some(write) = sender.writes.get_mut(&ticket) else { return };
         if write.sent.is_none_or(|sent| sent.to != from) {
@@ -551,27 +595,30 @@ impl Member {
             }
             return;
         }
-        let Some(write) = sender.writes.remove(&ticket) else { return };
-        let ForwardOutcome::Reply { reply, entry, held_by } = outcome else {
-            let region = self.region_of(from);
-            let why = format!("the primary in {region} no longer has the reply: the write may have been applied");
-            return self.exchange.requests.settle(ticket, Settled::Failed(Error::Unknown(why)));
-        };
-        sender.release_next(&write);
-        let of_table = || write.write.sample_keys(&self.tables).first().map(|key| self.tables.of_key(key).policy.ack);
-        // A strong read takes this path too, and its receipt is that of a read.
-        let write_ack = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
-        let (regions, copies) = (vec![from], usize::from(held_by));
-        let staleness = write_ack.is_none().then_some(Time::ZERO);
-        let delivered = Delivered { regions, copies, seen: entry, write_ack, staleness, ..write.delivered(now) };
-        let reply = write.reply_from(process, reply);
-        let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
-        if confirms_receipt {
-            sender.received.push((from, ticket, write.label));
-        }
-        match early.is_due(now, self.replicator.applied()) {
-            true => self.exchange.requests.settle(ticket, early.settled(now).1),
-            false => sender.early.hold(from, early),
+        let arrived = Arrived { from: (from, process), outcome, frame_bytes: bytes };
+        for (ticket, write, Arrived { outcome, frame_bytes, .. }) in sender.end_in_order(ticket, arrived) {
+            let ForwardOutcome::Reply { reply, entry, held_by } = outcome else {
+                let region = self.region_of(from);
+                let why = format!("the primary in {region} no longer has the reply: the write may have been applied");
+                return self.exchange.requests.settle(ticket, Settled::Failed(Error::Unknown(why)));
+            };
+            let of_table =
+                || write.write.sample_keys(&self.tables).first().map(|key| self.tables.of_key(key).policy.ack);
+            // A strong read takes this path too, and its receipt is that of a read.
+            let write_ack = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
+            let (regions, copies) = (vec![from], usize::from(held_by));
+            let staleness = write_ack.is_none().then_some(Time::ZERO);
+            let delivered = Delivered { regions, copies, seen: entry, write_ack, staleness, ..write.delivered(now) };
+            let reply = write.reply_from(process, reply);
+            let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
+            let sender = &mut self.exchange.forwarding.sender;
+            if frame_bytes > CACHED_BYTES_MAX && addresses_requests(&self.tables) {
+                sender.received.push((from, ticket, write.label));
+            }
+            match early.is_due(now, self.replicator.applied()) {
+                true => self.exchange.requests.settle(ticket, early.settled(now).1),
+                false => sender.early.hold(from, early),
+            }
         }
     }
 }
@@ -599,6 +646,8 @@ const NO_BLOCKING: &str = "a command cannot block on tables that differ in place
     separately; use its non-blocking form, or give the tables the same placement and ack";
 /// A primary takes and releases all locks of a transaction at once, in about 7 µs for each key.
 pub(super) const COORDINATED_KEYS_MAX: usize = lc_db::across::KEYS_MAX;
+/// Beyond this, a pipeline's requests that the primary has refused wait until the client has read the earlier replies.
+const PIPELINE_REPLY_BYTES_MAX: usize = 16 << 20;
 /// The tag and the length of a field.
 const FRAMING_BYTES: usize = 5;
 /// An attempt is retried after two round trips plus this margin.

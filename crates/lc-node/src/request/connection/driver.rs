@@ -152,6 +152,11 @@ impl Connection {
         (self.driver.wait, self.driver.unlocked) = (None, None);
     }
 
+    /// Whether the last operation waits only for the blocked clients that this connection has woken.
+    pub fn yields_to_woken(&self) -> bool {
+        matches!(self.driver.wait, Some(Wait::WokenClients))
+    }
+
     /// Polling keeps rare waits out of the write path. It adds about 3% to a wait.
     async fn poll_while(&mut self, waits: impl Fn(&Connection, Duration) -> bool) {
         let began = self.node.now();

@@ -132,10 +132,9 @@ def test_http_routes_tables_and_transactions(cluster: Cluster) -> None:
         east.eval(script, 2, "seats", "orders", 6)
     assert wait_until(lambda: east.eval(script, 2, "seats", "orders", 1), "the script sells") == 1
 
-    cluster.create_table("homed", "--home", "us-east")
-    assert wait_until(lambda: east.set("homed:ready", 1), "the table has a primary")
-    with pytest.raises(redis.ResponseError, match="has a home"):
-        east.execute_command("QUOTA.CREATE", "homed:stock", 5)
+    cluster.create_table("cached", "--cache", "lru(1MiB)")
+    with pytest.raises(redis.ResponseError, match="is a cache table"):
+        east.execute_command("QUOTA.CREATE", "cached:stock", 5)
     cluster.create_table("west", "--placement", "us-east,eu-west")
     east.execute_command("QUOTA.CREATE", "west:stock", 10)
     shares = cluster.http("GET", "/v1/tables/west/records/stock/quota")[1]["shares"]

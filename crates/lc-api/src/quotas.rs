@@ -64,7 +64,7 @@ pub struct Quota {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Share {
-    /// The node's id.
+    /// The node's id; 0 for the only share of a table with a home, which its primary uses.
     pub node: u16,
     /// How many times the node's data has been reinitialized.
     pub incarnation: u64,
@@ -73,7 +73,7 @@ pub struct Share {
     /// The size of the share.
     pub units: i64,
     /// The node's state, as seen from this node.
-    #[cfg_attr(test, schemars(extend("enum" = ["local", "reachable", "unreachable", "read_only", "retired", "unknown"])))]
+    #[cfg_attr(test, schemars(extend("enum" = ["home", "local", "reachable", "unreachable", "read_only", "retired", "unknown"])))]
     pub state: String,
 }
 

@@ -4,6 +4,9 @@
 //! totals only grow. A replica that lacks entries of others therefore sees too small a share for itself, never too
 //! large a one. Units move when their owner adds them to its total of transfers to another replica.
 //!
+//! In a table with a home, one account has all shares, and the primary writes it. Every answer is exact then. That account
+//! inherits the nodes' shares when a table gets a home, and the last primary inherits it when the table loses its home.
+//!
 //! `account.rs` has the stored bytes, `book.rs` the arithmetic of shares, and `allocation.rs` the choice of transfers;
 //! these are pure. `counter.rs` and `rate_limit.rs` connect them to a transaction, through `stored.rs`.
 
@@ -31,6 +34,9 @@ pub const UNITS_MAX: u64 = 1_000_000_000_000_000;
 /// A quota's background work on this node: asks for the `refused` units, confirms a write-off, transfers units to
 /// nodes that run short, and removes accounts that have outlived their counter. Writes nothing if nothing is due.
 pub fn rebalance(txn: &mut Txn<'_>, key: &[u8], refused: Option<Shortage>) -> Result<(), Error> {
+    if stored::has_home(txn.tables(), key) {
+        return Ok(());
+    }
     let stored = Stored::for_write(txn, key)?;
     let is_rate_limit = stored.is_rate_limit() || refused.is_some_and(|it| it.rule.is_some());
     match (stored.definitions.is_empty(), is_rate_limit) {

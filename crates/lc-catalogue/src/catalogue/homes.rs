@@ -226,8 +226,8 @@ impl Catalogue {
         Err(Refused::Policy { table: table.to_owned(), why, not_yet: true })
     }
 
-    /// A table has other primaries from now on, and they must have applied these entries. A table without a home has no
-    /// such floor: late writes are merged.
+    /// A table has other primaries from now on, and they must have applied these entries. A table without a home merges
+    /// late writes. It has a floor only if it has lost its home, because quotas need the last primary's writes.
     pub(super) fn set_floor(&mut self, table: &str, entries: Vec<(u16, u64)>) {
         self.primaries.seats.remove(table);
         self.primaries.declared.remove(table);
@@ -236,9 +236,10 @@ impl Catalogue {
         self.primaries.moving.remove(table);
         let policy = self.history(table).and_then(|table| table.policy());
         let writers = policy.map_or(Writers::Any, |policy| policy.writers.clone());
-        match &writers {
-            Writers::Home(_) => self.primaries.floors.insert(table.to_owned(), entries),
-            _ => self.primaries.floors.remove(table),
+        let has_lost_home = policy.is_some() && !entries.is_empty() && self.level() >= Level::SAFE_DEFAULTS;
+        match writers != Writers::Any || has_lost_home {
+            true => self.primaries.floors.insert(table.to_owned(), entries),
+            false => self.primaries.floors.remove(table),
         };
         let regions = &self.regions;
         if let Some(heirs) = self.primaries.heirs.get_mut(table) {

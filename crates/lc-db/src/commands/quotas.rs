@@ -14,7 +14,8 @@ pub(crate) static CREATE: Command = Command {
     group: Group::Quotas,
     keys: KeySpec::FIRST,
     syntax: "key units",
-    summary: "Creates a bounded counter, with an equal share for each node. Returns 1, or 0 if the counter exists.",
+    summary: "Creates a bounded counter, with an equal share for each node if its table has no home. Returns 1, or 0 if \
+        the counter exists.",
     concurrent: "Concurrent creations give one counter with the largest number of units, not their sum.",
     run: Run::Write(|txn, args| Ok(Reply::flag(counter::create(txn, args[0], units(args[1], 0)?)?))),
 };
@@ -23,9 +24,9 @@ pub(crate) static RESERVE: Command = Command {
     name: "quota.reserve",
     arity: Arity::Between(1, 4),
     syntax: "key [units] [WAIT milliseconds]",
-    summary: "Takes units, by default 1, from this node's share, and returns the units left in all shares. Fails with \
-        SOLDOUT if all shares together are too small, and with NOSHARE if only this node's share is. WAIT waits \
-        up to that long for units from other nodes.",
+    summary: "Takes units, by default 1, and returns the units left. Fails with SOLDOUT if too few are left. In an \
+        active-active table it fails with NOSHARE if only this node's share is too small, and WAIT waits up to that \
+        long for units from other nodes.",
     concurrent: "All reservations together never exceed the created and added units. A concurrent DEL wins.",
     run: Run::Write(reserve),
     ..CREATE

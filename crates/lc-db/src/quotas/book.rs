@@ -9,7 +9,8 @@ use super::account::{Account, Ledger, Pool, Units};
 /// The accounts of a quota, by their only writer.
 pub(super) type Accounts = BTreeMap<ReplicaId, Account>;
 
-/// Each replica that a split has put into another shard, and the replica that has inherited its shares.
+/// Each replica that can no longer use its shares, and the one that has inherited them: after a split, or after the table
+/// has got or lost its home. An heir may be followed by its own heir.
 pub(super) type Heirs = Vec<(ReplicaId, ReplicaId)>;
 
 /// The shares of a counter, or of one window.
@@ -48,8 +49,8 @@ impl Book {
         book
     }
 
-    /// Transfers the shares of the replicas in other shards to their heirs. Those replicas never write this quota again,
-    /// and the split has brought all their writes here, so every node computes the same transfers. Only the heir stores
+    /// Transfers the shares of replicas to their heirs. Those replicas no longer write this quota, and all their writes are
+    /// here, so every node computes the same transfers. Only the heir stores
     /// them, together with its own account.
     pub(super) fn inherited(mut self, heirs: &[(ReplicaId, ReplicaId)]) -> Book {
         for &(gone, heir) in heirs {

@@ -10,7 +10,7 @@ use super::allocation::share_out;
 use super::book::{Book, equal_shares};
 use super::context::Holder;
 use super::shortage::Shortage;
-use super::stored::{Stored, own_account, queue, reachable, write_accounts, write_definition, writer};
+use super::stored::{HOME, Stored, own_account, queue, reachable, write_accounts, write_definition, writer};
 use crate::{Error, Reply, Txn, View};
 
 /// A counter that exists.
@@ -38,7 +38,7 @@ impl Counter {
     }
 
     fn save(&mut self, txn: &mut Txn<'_>, key: &[u8]) -> Result<(), Error> {
-        let account = own_account(&mut self.book.accounts, writer(txn));
+        let account = own_account(&mut self.book.accounts, writer(txn, key));
         account.ledgers.retain(|pool, _| self.pools.contains(pool));
         account.limit = 0;
         write_accounts(txn, key, &self.book.accounts)
@@ -66,6 +66,7 @@ impl Counter {
 
     fn describe_share(&self, replica: ReplicaId) -> Reply {
         let state = match self.holder(replica) {
+            _ if replica == HOME => "home",
             _ if self.holders.is_empty() => "unknown",
             None => "retired",
             Some(holder) if holder.rtt_ms.is_none() => "unreachable",
@@ -73,7 +74,7 @@ impl Counter {
             Some(holder) if holder.is_local => "local",
             Some(_) => "reachable",
         };
-        let node = self.holders.iter().find(|holder| holder.replica.node() == replica.node());
+        let node = self.holders.iter().find(|holder| holder.replica.node() == replica.node() && replica != HOME);
         Reply::fields([
             ("node", number(replica.node().0.into())),
             ("incarnation", number(replica.incarnation().into())),
@@ -99,7 +100,7 @@ pub(crate) fn create(txn: &mut Txn<'_>, key: &[u8], units: u64) -> Result<bool, 
 /// Takes units from the local share, and returns the units that are left in all shares. `None` if the request
 /// `may_wait`, and reachable nodes have the units that it lacks.
 pub(crate) fn reserve(txn: &mut Txn<'_>, key: &[u8], units: u64, may_wait: bool) -> Result<Option<u64>, Error> {
-    let (mut counter, (me, now_ms)) = (Counter::for_write(txn, key)?, writer(txn));
+    let (mut counter, (me, now_ms)) = (Counter::for_write(txn, key)?, writer(txn, key));
     let available = counter.book.available();
     if available < units {
         return Err(Error::Raised(format!(
@@ -130,7 +131,7 @@ pub(crate) fn add(txn: &mut Txn<'_>, key: &[u8], units: u64) -> Result<u64, Erro
     if counter.book.total().saturating_add(units) > UNITS_MAX {
         return Err(Error::caller(format!("a counter can get at most {UNITS_MAX} units in total; nothing was added")));
     }
-    counter.book.add(writer(txn).0, units);
+    counter.book.add(writer(txn, key).0, units);
     counter.save(txn, key)?;
     queue(txn, key, None);
     Ok(counter.book.available())
@@ -139,6 +140,11 @@ pub(crate) fn add(txn: &mut Txn<'_>, key: &[u8], units: u64) -> Result<u64, Erro
 /// Writes off the frozen shares of a region, or without a region those of retired replicas. Returns their units.
 pub(crate) fn write_off(txn: &mut Txn<'_>, key: &[u8], region: Option<&[u8]>) -> Result<u64, Error> {
     let mut counter = Counter::for_write(txn, key)?;
+    if region.is_some() && writer(txn, key).0 == HOME {
+        return Err(Error::caller(
+            "the counter's table has a home, so no region has a share; nothing was written off, see QUOTA.INFO",
+        ));
+    }
     let nodes = Stored::read(&txn.view(), key)?.holders;
     let in_region = |name: &[u8]| nodes.iter().filter(|it| it.region.as_bytes() == name).map(|it| it.replica).collect();
     let retired = || counter.book.replicas().into_iter().filter(|it| counter.holder(*it).is_none()).collect();
@@ -156,7 +162,7 @@ pub(crate) fn write_off(txn: &mut Txn<'_>, key: &[u8], region: Option<&[u8]>) ->
             "that region has no frozen share, because its nodes are reachable; nothing was written off, see QUOTA.INFO",
         ));
     }
-    let units = replicas.into_iter().map(|replica| counter.book.write_off(writer(txn).0, replica)).sum();
+    let units = replicas.into_iter().map(|replica| counter.book.write_off(writer(txn, key).0, replica)).sum();
     if units > 0 {
         counter.save(txn, key)?;
     }
@@ -182,7 +188,7 @@ pub(crate) fn describe(view: &View<'_>, key: &[u8]) -> Result<Reply, Error> {
 }
 
 pub(super) fn rebalance(txn: &mut Txn<'_>, key: &[u8], stored: Stored, refused: Option<Shortage>) -> Result<(), Error> {
-    let (Some(mut counter), (me, now_ms)) = (Counter::of(stored)?, writer(txn)) else { return Ok(()) };
+    let (Some(mut counter), (me, now_ms)) = (Counter::of(stored)?, writer(txn, key)) else { return Ok(()) };
     let mut has_changed = counter.book.unconfirmed(me) > 0;
     counter.book.settle(me);
     has_changed |= refused.is_some_and(|it| it.record(&mut counter.book, (me, now_ms)));

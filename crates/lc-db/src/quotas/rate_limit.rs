@@ -70,7 +70,7 @@ impl Rule {
 /// Takes units from the local share of the current window. A refusal writes nothing, and neither do 0 units.
 pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], rule: Rule, units: u64) -> Result<Verdict, Error> {
     let (Stored { definitions, accounts, holders, heirs, .. }, (me, now_ms)) =
-        (Stored::for_write(txn, key)?, writer(txn));
+        (Stored::for_write(txn, key)?, writer(txn, key));
     if !definitions.is_empty() {
         return Err(Error::WrongType);
     }
@@ -103,7 +103,7 @@ pub(crate) fn take(txn: &mut Txn<'_>, key: &[u8], rule: Rule, units: u64) -> Res
 }
 
 pub(super) fn rebalance(txn: &mut Txn<'_>, key: &[u8], stored: Stored, refused: Option<Shortage>) -> Result<(), Error> {
-    let (Stored { accounts, holders, heirs, .. }, (me, now_ms)) = (stored, writer(txn));
+    let (Stored { accounts, holders, heirs, .. }, (me, now_ms)) = (stored, writer(txn, key));
     let requested = refused.and_then(|it| it.rule).filter(|rule| rule.conflict(&accounts, me, now_ms).is_none());
     let Some(rule) = requested.or_else(|| rule_in_use(&accounts, me, now_ms)) else { return Ok(()) };
     // Other nodes need the rule of a refused request to transfer units, also if this node has not used any.
@@ -133,7 +133,7 @@ fn rule_in_use(accounts: &Accounts, me: ReplicaId, now_ms: u64) -> Option<Rule> 
 }
 
 fn save(txn: &mut Txn<'_>, key: &[u8], mut accounts: Accounts, rule: Rule) -> Result<(), Error> {
-    let (me, now_ms) = writer(txn);
+    let (me, now_ms) = writer(txn, key);
     let account = own_account(&mut accounts, (me, now_ms));
     let (current, next) = (rule.pool(now_ms), rule.pool(now_ms + rule.length_ms));
     account.ledgers.retain(|pool, _| [current, next].contains(pool));

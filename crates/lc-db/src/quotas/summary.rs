@@ -17,7 +17,7 @@ use super::stored::Stored;
 use crate::{Error, Txn, View};
 
 /// No node has the id 0.
-const FORMER_SHARD: ReplicaId = ReplicaId(0);
+pub(super) const FORMER_SHARD: ReplicaId = ReplicaId(0);
 
 /// The summary of a counter, or of each window of a rate limit.
 pub(crate) fn read(view: &View<'_>, key: &[u8]) -> Result<Bytes, Error> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use lc_core::{Level, NodeId, ReplicaId};
-use lc_policy::{Policy, Table, Tables};
+use lc_policy::{Homes, Policy, Table, Tables};
 use proptest::prelude::{prop_assert, prop_assert_eq, proptest};
 
 use super::allocation::{Position, Urgency, targets, transfers};
@@ -198,11 +198,89 @@ fn bad_input_and_unfit_tables_are_refused() {
     }
     assert_has(paris.run("QUOTA.ADD stock 1000000000000000"), &["at most"]);
     assert_has(Replica::new(1).at_level(Level::HANDOVER).run("QUOTA.CREATE stock 1"), &["NOTYET"]);
-    let policy = Policy::from_words([("writers", "home(paris)")]).expect("valid");
-    let table = Table { name: "t".to_owned(), version: 1, policy, placement_version: 0, target: None };
-    paris.tables = Arc::new(Tables::new(1, vec![table]).at_level(Level::NEWEST));
-    let outcome = paris.write(&mut |txn| super::counter::create(txn, b"t:a", 1).map(Reply::flag));
-    assert_has(outcome.expect_err("refused").line(), &["has a home"]);
+    paris.tables = with_home(Level::NEWEST, &[("cache", "lru(1MiB)")]);
+    assert_has(paris.run("QUOTA.CREATE t:a 1"), &["is a cache table"]);
+    paris.tables = with_home(Level(Level::SAFE_DEFAULTS.0 - 1), &[]);
+    assert_has(paris.run("QUOTA.CREATE t:a 1"), &["NOTYET"]);
+}
+
+fn table_t(policy: Policy) -> Tables {
+    Tables::new(1, vec![Table { name: "t".to_owned(), version: 1, policy, placement_version: 0, target: None }])
+}
+
+/// Every replica of these tests takes itself for the primary, so a test chooses it by where it sends a command.
+fn with_home(level: Level, dials: &[(&str, &str)]) -> Arc<Tables> {
+    let policy = Policy::from_words(dials.iter().copied().chain([("writers", "home(paris)")])).expect("valid");
+    let homes = Homes { nodes: [("paris".to_owned(), NodeId(0))].into(), ..Homes::default() };
+    Arc::new(table_t(policy).at_level(level).with_homes(homes))
+}
+
+fn give_home(all: &mut [Replica; 3]) {
+    settle(&mut all.each_mut());
+    all.iter_mut().for_each(|replica| replica.tables = with_home(Level::NEWEST, &[]));
+}
+
+/// Does not wait until the replicas have each other's writes.
+fn take_home(all: &mut [Replica; 3]) {
+    let floor = all.iter().filter_map(|it| it.journal.last()).map(|it| (it.dot.replica, it.dot.seq)).collect();
+    let homes = Homes { floors: [("t".to_owned(), floor)].into(), ..Homes::default() };
+    let tables = Arc::new(table_t(Policy::default()).at_level(Level::NEWEST).with_homes(homes));
+    all.iter_mut().for_each(|replica| replica.tables = tables.clone());
+}
+
+#[test]
+fn a_counter_is_exact_at_each_primary_and_keeps_its_units_when_the_home_comes_and_goes() {
+    let mut all = regions();
+    all[0].run("QUOTA.CREATE t:a 90");
+    settle(&mut all.each_mut());
+    assert_eq!(all[2].run("QUOTA.RESERVE t:a 10"), "80");
+    give_home(&mut all);
+    connect(&all[0], 0, Some(2));
+    assert_eq!(all[0].run("QUOTA.RESERVE t:a 60"), "20", "the share of an unreachable node counts too");
+    assert_has(all[0].run("QUOTA.INFO t:a"), &["available=20", "frozen=0", "state=home"]);
+    connect(&all[0], 0, None);
+    settle(&mut all.each_mut());
+    assert_has(all[1].run("QUOTA.RESERVE t:a 21"), &["SOLDOUT"]);
+    assert_eq!(all[1].run("QUOTA.RESERVE t:a 15"), "5");
+    take_home(&mut all);
+    assert_has(all[0].run("QUOTA.RESERVE t:a 20"), &["UNAVAILABLE"]);
+    settle(&mut all.each_mut());
+    assert_has(all[0].run("QUOTA.RESERVE t:a 5"), &["NOSHARE"]);
+    exchange(&mut all, "t:a");
+    assert_eq!(all[0].run("QUOTA.RESERVE t:a 4"), "1");
+    give_home(&mut all);
+    assert_eq!(all[2].run("QUOTA.RESERVE t:a 1"), "0");
+    assert_has(all[2].run("QUOTA.INFO t:a"), &["total=90", "reserved=90"]);
+}
+
+#[test]
+fn an_unused_counter_of_a_home_goes_to_the_node_that_created_it() {
+    let mut all = regions();
+    give_home(&mut all);
+    all[1].run("QUOTA.CREATE t:a 9");
+    settle(&mut all.each_mut());
+    take_home(&mut all);
+    assert_has(all[0].run("QUOTA.RESERVE t:a 1"), &["NOSHARE"]);
+    assert_eq!(all[1].run("QUOTA.RESERVE t:a 9"), "0");
+}
+
+#[test]
+fn a_window_allows_exactly_its_limit_while_the_home_comes_and_goes() {
+    let mut all = regions();
+    let take = |replica: &mut Replica, units: u64| replica.run(&format!("RATELIMIT t:r 30 1000000 {units}"));
+    assert_has(take(&mut all[2], 4), &["[1 26 ", "allowed"]);
+    give_home(&mut all);
+    assert_has(take(&mut all[0], 27), &["[0 26 ", "exhausted"]);
+    assert_has(take(&mut all[0], 20), &["[1 6 ", "allowed"]);
+    settle(&mut all.each_mut());
+    assert_has(take(&mut all[1], 4), &["[1 2 ", "allowed"]);
+    settle(&mut all.each_mut());
+    take_home(&mut all);
+    assert_has(take(&mut all[2], 1), &["noshare"]);
+    assert_has(take(&mut all[1], 2), &["[1 0 ", "allowed"]);
+    give_home(&mut all);
+    all[0].now_ms += 1_000_000;
+    assert_has(take(&mut all[0], 30), &["[1 0 ", "allowed"]);
 }
 
 #[test]

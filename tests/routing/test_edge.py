@@ -37,6 +37,28 @@ def is_cached(client: Raw, key: str) -> bool:
     return read(client, f"GET {key}")[1] == "hit"
 
 
+@pytest.mark.parametrize("region", ["us-east", "ap-northeast"])
+def test_an_edge_weakens_the_default_table_only_on_request(start_cluster: Callable[..., Cluster], tmp_path: Path, region: str) -> None:
+    cluster = start_cluster(keys="consistent")
+    home, ports = cluster.redis("us-east"), [cluster.resp_port(region)]
+    with Edge(ports, "--cache", "*", "--write-behind", "*", "--data", str(tmp_path / "queue")) as edge:
+        client = Raw(edge.port)
+        for number in map(str, range(3)):
+            home.set("session", number)
+            assert read(client, "GET session") == (number, None)
+            assert (client(f"SET seen {number}"), home.get("seen")) == ("OK", number)
+        client.send("INCR n", "GET n", "MULTI", "INCR n", "EXEC", "RATELIMIT r 1 86400000", "RPUSH q x", "BLPOP q 1")
+        replies = [client.reply() for _ in range(8)]
+        assert replies[:5] + [replies[5][4], replies[7]] == [1, "1", "OK", "QUEUED", [2], "allowed", ["q", "x"]]
+    with Edge(ports, "--cache", "catalog:*", "--cache-strong") as edge:
+        client = Raw(edge.port)
+        wait_until(lambda: is_cached(client, "catalog:1"), "the edge caches the key")
+        assert not is_cached(client, "session")
+        home.set("catalog:1", "lamp")
+        wait_until(lambda: read(client, "GET catalog:1") == ("lamp", "hit"), "the edge has the new value")
+        assert (client("SET catalog:1 desk"), client("GET catalog:1")) == ("OK", "desk")
+
+
 READS = """GET s; GET none; GET h; MGET s none s; STRLEN s; GETRANGE s 1 2; EXISTS s none; TYPE z; HGET h a; HMGET h a c; HGETALL h
 HGETALL none; HKEYS h; HVALS h; HLEN h; HEXISTS h a; HSTRLEN h a; LRANGE l 0 -1; LINDEX l 9; LLEN l; XLEN x; XRANGE x - +
 XRANGE x - + COUNT 0; XREVRANGE x + - COUNT 1; XRANGE none - +; SMEMBERS t; SISMEMBER t a; SMISMEMBER t a c; SCARD t; SINTER t t

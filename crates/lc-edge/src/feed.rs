@@ -164,7 +164,10 @@ impl State {
             self.expected.push_back(Expected::OptIn);
         }
         let (request, (answer, fill)) = (Bytes::copy_from_slice(request), watch::channel(None));
-        self.unsent.extend_from_slice(&request);
+        match self.tables.as_ref().is_some_and(|tables| keys.iter().any(|key| tables.of_key(key).is_strong)) {
+            true => push_local_read(&request, &mut self.unsent),
+            false => self.unsent.extend_from_slice(&request),
+        }
         let id = self.cache.begin(request.clone(), keys, Cached::Filling(fill.clone()));
         self.expected.push_back(Expected::Fill { request, id, answer });
         self.misses += 1;
@@ -261,7 +264,8 @@ impl State {
             Expected::OptIn => {}
             Expected::Tables => {
                 let region = self.node.as_ref().map_or("", |node| &node.region);
-                self.tables = Some(Tables::parse(&frame::text_of(reply), settings.counts_as.as_deref(), region));
+                let (info, counts_as) = (frame::text_of(reply), settings.counts_as.as_deref());
+                self.tables = Some(Tables::parse(&info, counts_as, region, settings.caches_strong));
             }
             Expected::Fill { request, id, answer: waiters } => {
                 // A copy, so that a cached reply does not keep the whole read buffer.
@@ -309,6 +313,14 @@ impl State {
     }
 }
 
+/// Appends a read that the node answers from its own records, as the age of an answer assumes. A read at the primary would
+/// also hold up the heartbeats behind it.
+fn push_local_read(request: &[u8], out: &mut Vec<u8>) {
+    let level = ["WITH", "READ", "session"].map(str::as_bytes);
+    let words: Vec<&[u8]> = level.into_iter().chain(frame::tokens(request).skip(1).map(|token| token.text)).collect();
+    frame::push_request(&words, out);
+}
+
 fn may_cache(tables: Option<&Tables>, keys: &[Bytes]) -> bool {
     tables.is_some_and(|tables| keys.iter().all(|key| tables.of_key(key).may_cache))
 }
@@ -350,6 +362,7 @@ pub(crate) async fn run(edge: Arc<Edge>) -> Error {
 async fn follow(edge: &Arc<Edge>, mut candidate: Candidate) -> Option<Candidate> {
     let (node, address) = (candidate.node, &edge.settings.nodes[candidate.node]);
     tracing::info!(%address, region = candidate.state.region, "connected to a node");
+    candidate.tables.log_unused_options(&edge.settings);
     edge.state.lock().connect(edge.now_ms(), &mut candidate);
     edge.link.send_modify(|link| link.node = Some(node));
     let Upstream { stream, replies } = candidate.upstream;

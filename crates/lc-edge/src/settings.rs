@@ -25,6 +25,8 @@ pub struct Settings {
     pub permissions_max_age: Duration,
     /// Patterns of the keys to cache; empty: all keys.
     pub patterns: Vec<String>,
+    /// Whether tables with `read=strong` are cached too, so that their reads may be as old as `max_age`.
+    pub caches_strong: bool,
     /// The memory for cached replies.
     pub cache_bytes: usize,
     /// How long a reply is cached; `None`: until the node invalidates it.

@@ -109,7 +109,7 @@ async fn probe(edge: &Edge, node: usize) -> io::Result<Candidate> {
     {
         return Err(refusal(format!("--counts-as {region}: the cluster's regions are {}", regions.replace('|', ", "))));
     }
-    let tables = Tables::parse(&tables, settings.counts_as.as_deref(), &state.region);
+    let tables = Tables::parse(&tables, settings.counts_as.as_deref(), &state.region, settings.caches_strong);
     Ok(Candidate { node, upstream, state, asked_at_ms, tables })
 }
 

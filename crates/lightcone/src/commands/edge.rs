@@ -70,6 +70,7 @@ fn settings(options: EdgeOptions) -> Result<Settings, Error> {
         ttl: options.ttl.map(Duration::from_millis),
         max_age: Duration::from_millis(max_age_ms),
         serve_stale: options.serve_stale,
+        caches_strong: options.cache_strong,
         counts_as: options.counts_as,
         // Without patterns, the writes that an earlier run has queued are still replayed.
         write_behind: options.data.map(|directory| WriteBehindSettings {

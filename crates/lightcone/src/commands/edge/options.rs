@@ -22,6 +22,10 @@ pub struct EdgeOptions {
     /// Cache only keys that match this pattern, such as 'catalog:*'. Can be repeated. Default: all keys.
     #[arg(long, value_name = "PATTERN")]
     pub cache: Vec<String>,
+    /// Also cache tables with strong reads, such as the default table. Their reads may then lack writes for up to
+    /// --max-age, so choose the keys with --cache. Without this option, the edge forwards these reads.
+    #[arg(long)]
+    pub cache_strong: bool,
     /// Memory for cached replies, in bytes.
     #[arg(long, value_name = "BYTES", default_value_t = 256 << 20, value_parser = value_parser!(u64).range(65_536..))]
     pub cache_bytes: u64,

@@ -4,7 +4,8 @@ from dataclasses import dataclass
 
 # The home has a round trip of 84 ms to the first region, and of 234 ms to the last.
 WEST, HOME, EAST = "us-east", "eu-west", "ap-northeast"
-AT_HOME = ["--preset", "active-passive", "--home", HOME]
+# The options of a cluster with the default settings. Its first region is the home of all keys.
+DEFAULTS = {"regions": (HOME, WEST, EAST), "keys": "consistent"}
 # No client is at the home, because clients of a killed region lose their server, as they would with Redis.
 CLIENTS = [WEST, EAST]
 # A fault is watched for so long, and a cut then ends. Links give up after 4 s of silence; a shorter cut would only delay what they carry.

@@ -1,4 +1,4 @@
-"""Measures all libraries at once, for the tables in docs/reference/commands.md. Run it by name, with `-s`."""
+"""Measures the delays of all libraries at once. Run it by name, with `-s`."""
 
 import pytest
 from cast import CACHES_AND_MESSAGES, JOB_QUEUES, LOCKS_AND_LIMITS, Application

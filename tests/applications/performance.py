@@ -4,7 +4,7 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from actor import Actor
-from cast import DIALS, Application
+from cast import Application
 from director import Director
 from faults import FAULTS, HOME, KILL, RETURN, WEST
 from harness import Cluster, wait_converged, wait_until
@@ -19,9 +19,6 @@ class Performance:
     """The outcome of one run, in which each application has `count` operations."""
 
     def __init__(self, cluster: Cluster, directory: Path, applications: list[Application], count: int) -> None:
-        tables = sorted({application.table for application in applications if application.table})
-        for table in tables:
-            cluster.create_table(table, *DIALS)
         actors = [Actor(application, directory, count) for application in applications]
         director = Director(cluster, actors, count)
         with ExitStack() as running:
@@ -30,7 +27,7 @@ class Performance:
                     running.callback(actor.stop)
                     actor.start(cluster)
                 director.wait(lambda actor: actor.has_noted("ready"), "did not start")
-            play(cluster, director, tables)
+            play(cluster, director)
         wait_converged(cluster)
         self.actors, self.outages = dict(zip(applications, actors, strict=True)), director.outages
 
@@ -45,29 +42,28 @@ class Performance:
         assert not [note.details["text"] for note in actor.book["claim"] if not note.details["held"]]
 
 
-def play(cluster: Cluster, director: Director, tables: list[str]) -> None:
+def play(cluster: Cluster, director: Director) -> None:
     director.calm()
     for fault in FAULTS:
-        for table in tables:
-            if fault == KILL:
-                bring_home(cluster, table)
-            if fault == RETURN:
-                assert primary_region(cluster, table) != HOME, table
+        if fault == KILL:
+            bring_home(cluster)
+        if fault == RETURN:
+            assert primary_region(cluster) != HOME
         director.strike(fault)
         director.calm()
     director.finish()
 
 
-def bring_home(cluster: Cluster, table: str) -> None:
+def bring_home(cluster: Cluster) -> None:
     """A stalled machine can cause a failover before the kill, which would then show nothing."""
-    if primary_region(cluster, table) != HOME:
-        print(f"{table} has lost its home early, and is moved back")
-        wait_until(lambda: cluster.run("home", "move", table, "--to", HOME).returncode == 0, f"{table} moves")
-        assert primary_region(cluster, table) == HOME, table
+    if primary_region(cluster) != HOME:
+        print("the default table has lost its home early, and is moved back")
+        wait_until(lambda: cluster.run("home", "move", "default", "--to", HOME).returncode == 0, "the table moves")
+        assert primary_region(cluster) == HOME
 
 
-def primary_region(cluster: Cluster, table: str) -> str:
-    """The region that executes a write to this table now."""
+def primary_region(cluster: Cluster) -> str:
+    """The region that executes a write now."""
     with Session(cluster, WEST) as session:
-        session.call("INCR", f"{table}:probe")
+        session.call("INCR", "probe")
         return session.receipt().get("decided-by", WEST)

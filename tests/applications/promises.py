@@ -80,7 +80,7 @@ def limits(book: Book, _outages: list[Outage]) -> Claim:
 
 
 def pages(book: Book, _outages: list[Outage]) -> Claim:
-    """A cached page is in its own region at once, and comes to the other one."""
+    """A cached page is in both regions at once."""
     wrong = sum(not note.details["is_same"] for note in book["done"])
     text = f"{len(book['done'])} of {book.count} pages come to the other region, {wrong} are read wrongly; {longest_wait(book)}"
     return Claim(len(book["done"]) == book.count, wrong == 0, text)

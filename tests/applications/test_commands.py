@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
-from faults import AT_HOME, EAST, HOME, WEST
+from faults import EAST, HOME, WEST
 from harness import Cluster
 from harness.clients import Session, call, error, wait_reply
 
@@ -22,15 +22,15 @@ if left < 0 then return redis.error_reply('SHORT there are ' .. (left + ARGV[1])
 redis.call('SET', KEYS[1], left)
 return redis.call('INCRBY', KEYS[2], ARGV[1])
 """
-MESSAGES = 1000
+# The reader takes a round trip to the home for each one.
+MESSAGES = 100
 # Longer than a primary's lease, and much shorter than the table's timeout.
 PARTITION_S = 1.5
 
 
 def test_a_script_is_one_write(cluster: Cluster) -> None:
-    cluster.create_table("bank", *AT_HOME)
     call(cluster, HOME, "SET", "bank:a", 100)
-    wait_reply(cluster, [WEST], "100", "GET", "bank:a")
+    assert call(cluster, WEST, "GET", "bank:a") == "100"
     with Session(cluster, WEST) as session:
         transfer = session.redis.register_script(TRANSFER)
         assert [transfer(keys=["bank:a", "bank:b"], args=[30]) for _ in range(3)] == [30, 60, 90]
@@ -43,7 +43,6 @@ def test_a_script_is_one_write(cluster: Cluster) -> None:
 
 
 def test_a_watched_key_that_the_home_sets_and_deletes_aborts_a_distant_transaction(cluster: Cluster) -> None:
-    cluster.create_table("watched", *AT_HOME)
     with cluster.redis(WEST) as distant, cluster.redis(HOME) as near:
         for key in (f"watched:{turn}" for turn in range(10)):
             with distant.pipeline() as transaction:
@@ -68,14 +67,15 @@ def test_messages_arrive_in_order_and_after_the_writes_before_them(cluster: Clus
 
         with ThreadPoolExecutor() as pool:
             listening = pool.submit(listen)
+            pipeline = writer.redis.pipeline(transaction=False)
             for number in range(MESSAGES):
-                writer.call("SET", f"result:{number}", number)
-                writer.call("PUBLISH", "done", number)
+                pipeline.set(f"result:{number}", number).publish("done", number)
+            pipeline.execute()
             listening.result()
 
 
 def test_writes_and_transactions_wait_while_their_home_is_briefly_isolated(cluster: Cluster) -> None:
-    cluster.create_table("waits", *AT_HOME, "--ack-timeout-ms", "10000")
+    cluster.create_table("waits", "--preset", "active-passive", "--home", HOME, "--ack-timeout-ms", "10000")
     is_healed = threading.Event()
 
     def write(*commands: tuple[str, ...]) -> None:

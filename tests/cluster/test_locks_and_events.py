@@ -1,6 +1,8 @@
-"""What lock and session libraries rely on: Redisson's unlock script, and one `expired` event for each expiry."""
+"""What lock and session libraries rely on: one owner through a failover, Redisson's unlock script, and one `expired` event for each expiry."""
 
+import threading
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import redis
@@ -14,6 +16,40 @@ redis.call('publish', KEYS[2], 0)
 redis.call('set', KEYS[3], 1, 'px', 60000)
 return 1
 """
+
+
+@pytest.mark.short
+def test_a_lock_has_one_owner_through_a_failover(start_cluster: Callable[..., Cluster]) -> None:
+    """Two regions compete for each of a series of redis-py's locks, with the default settings and real round trips."""
+    cluster = start_cluster(keys="consistent")
+    home, *others = cluster.regions
+    granted: dict[str, list[bool]] = {region: [] for region in others}
+    is_over, together = threading.Event(), threading.Barrier(len(others), timeout=60)
+
+    def compete(region: str) -> None:
+        client = cluster.redis(region)
+        while not is_over.is_set():
+            together.wait()
+            granted[region].append(client.lock(f"lock:{len(granted[region])}").acquire(blocking=False))
+
+    with ThreadPoolExecutor() as pool:
+        clients = [pool.submit(compete, region) for region in others]
+
+        def wait_for_more_locks() -> None:
+            count = len(granted[others[0]]) + 5
+            wait_until(lambda: any(it.done() for it in clients) or len(granted[others[0]]) >= count, "locks are granted")
+
+        try:
+            wait_for_more_locks()
+            cluster.fault("kill", home)
+            wait_for_more_locks()
+            assert not [client.result() for client in clients if client.done()]
+        finally:
+            is_over.set()
+            together.abort()
+    owners = [one + other for one, other in zip(*granted.values(), strict=False)]
+    assert owners == [1] * len(owners)
+    assert cluster.redis(others[1]).exists(*(f"lock:{number}" for number in range(len(owners)))) == len(owners)
 
 
 @pytest.mark.parametrize("dials", [("--home", "eu-west"), ("--preset", "external")])

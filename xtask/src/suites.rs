@@ -35,7 +35,9 @@ pub const SUITES: &[Suite] = &[
         "run Redis applications (queues, locks, rate limits, pub/sub) through partitions and a crash",
     )
     .on_release_build()
-    .prepare(|_, command| set(command, "LIGHTCONE_APPLICATIONS", node::applications())),
+    .prepare(|_, command| {
+        debian::sidekiq().and_then(|()| set(command, "LIGHTCONE_APPLICATIONS", node::applications()))
+    }),
     suite("backup", "back up a region under load, and restore it as a cluster of other regions"),
     suite("bucket", "test records in object storage on SeaweedFS: refusals, outages, clones and crashes")
         .prepare(|_, command| set(command, "WEED", conda::seaweedfs())),

@@ -82,44 +82,23 @@ This page is generated from the command list in `crates/lc-db/src/commands.rs`, 
 const APPLICATIONS: &str = "
 ## Applications
 
-These libraries run unchanged, with clients in two regions at once. The tested versions are in `tests/requirements.txt`
-and `tests/clients/node/package.json`. Declare the table first, with its home in the region nearest to most clients:
+These libraries run unchanged on the default table, with clients in two regions at once. The tested versions are in
+`tests/requirements.txt` and `tests/clients/node/package.json`. In an active-active table, workers in two regions
+[run most jobs twice](../guides/queues.md#choosing-a-table-for-a-queue), a lock can have an owner in each region, and a rate
+limiter admits too many requests.
 
-```sh
-lightcone table create db1 --preset active-passive --home eu-west --ack 'regions(2)' --ack-timeout-ms 10000    # for redis://HOST:7001/1
-```
+| libraries | what the test requires |
+| --- | --- |
+| Celery, RQ, Sidekiq, Dramatiq, Huey, arq, SAQ, taskiq, BullMQ, Bull, Bee-Queue, a consumer group | every job is done once, and not before it is due |
+| redis-py's `Lock`, django-redis' locks, redlock, pottery's Redlock | a lock never has two owners |
+| limits, Flask-Limiter, rate-limiter-flexible, express-rate-limit, a count kept with `WATCH` | exactly the allowed requests pass |
+| django-redis as a cache | every region reads the latest page |
+| channels_redis' core layer, socket.io's streams adapter | no message is lost |
+| channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | only a partition between their regions loses a message; none comes twice or out of order |
 
-Without a home, workers in two regions [run most jobs twice](../guides/queues.md#choosing-a-table-for-a-queue), a lock can
-have an owner in each region, and a rate limiter admits too many requests.
-
-| queue | table with a home | of 1,000 jobs: lost | done twice | more than 5 s late | longest delay |
-| --- | --- | ---: | ---: | ---: | ---: |
-| Celery, broker and results | `db1` | 0 | 0 | 23 | 9.8 s |
-| RQ | `db1` | 0 | 0 | 57 | 13.9 s |
-| Dramatiq | `db1` | 0 | 0 | 9 | 8.6 s |
-| Huey | `db1` | 0 | 0 | 12 | 8.4 s |
-| arq | `db1` | 0 | 0 | 106 | 10.2 s |
-| SAQ | `db1` | 0 | 12 | 13 | 7.6 s |
-| taskiq | `db1` | 0 | 0 | 38 | 11.3 s |
-| BullMQ | `bull` | 0 | 0 | 10 | 8.6 s |
-| Bull | `bull` | 0 | 0 | 11 | 9.1 s |
-| Bee-Queue | `bq` | 0 | 0 | 13 | 8.4 s |
-
-| application | table with a home | of 1,000 operations each | longest wait |
-| --- | --- | --- | ---: |
-| redis-py's `Lock`, django-redis' locks, redlock | the first part of the lock's name | never two owners; 100 locks expired after 5 s | 17.7 s |
-| pottery's Redlock | `redlock` | the same | 14.2 s |
-| limits, Flask-Limiter, with all three strategies | their `key_prefix` | exactly the allowed requests pass | 6.6 s |
-| rate-limiter-flexible, express-rate-limit | `rlflx`, `rl` | the same | 6.8 s |
-| django-redis as a cache | none | no page lost or wrong | 0.8 s |
-| channels_redis, core layer | `asgi` | no message lost | 6.6 s |
-| socket.io's streams adapter | `db1` | no message lost | 6.8 s |
-| channels_redis' pubsub layer, python-socketio, socket.io's plain and sharded adapters | none | 26 messages lost, all during the partition between their regions; none twice or out of order | 0.7 s |
-
-`tests/applications/measure_libraries.py` measures this on two cores. All applications run at once in us-east and
-ap-northeast. Each performs three operations per second, and more around each fault. First us-east is partitioned from the home region for
-5 s, then from ap-northeast. Then the home is killed, the table fails over to us-east (`--successors`), and the home is
-restarted. A tenth of the jobs fail on their first attempt, and a tenth are delayed. No library reports an error.
+`cargo xtask applications` runs them in us-east and ap-northeast, with the home in eu-west. First us-east is partitioned from the
+home for 5 s, then from ap-northeast. Then the home is killed, and later restarted. A tenth of the jobs fail on their first
+attempt, and a tenth are delayed. No library may report an error. `tests/applications/measure_libraries.py` prints their delays.
 
 - **Results sent by pub/sub.** Celery, SAQ and Bee-Queue receive a job's result as a message, which a network partition
   may drop. Wait a few seconds, then query the result again.

@@ -1,6 +1,4 @@
-"""Django's cache by django-redis. Pages need no home: what one region stores the other one has soon. Locks do need a home."""
-
-import time
+"""Django's cache by django-redis. What one region has stored or removed, the other one sees at once."""
 
 import django
 from django.conf import settings
@@ -11,25 +9,20 @@ from turns import take_turns
 
 PREFIX = {"cache": "cached", "lock": "locked"}[PART.variant]
 CACHED_S = 3600
-LOOK_S = 0.1
 
 
 def cache_page(number: int, region: int) -> None:
     here, there = caches[str(region)], caches[str(1 - region)]
     name, page = f"page-{number}", {"title": "x" * number}
     here.set(name, page, timeout=CACHED_S)
-    near = here.get(name)
-    while (far := there.get(name)) is None:
-        time.sleep(LOOK_S)
+    far, near = there.get(name), here.get(name)
     note("done", number, is_same=near == far == page)
 
 
 def pages_are_removed() -> None:
     here, there = caches["0"], caches["1"]
     removed = here.delete_pattern("page-*")
-    deadline = time.monotonic() + 20
-    while (left := len(there.get_many([f"page-{number}" for number in range(PART.count)]))) and time.monotonic() < deadline:
-        time.sleep(LOOK_S)
+    left = len(there.get_many([f"page-{number}" for number in range(PART.count)]))
     hold(removed == PART.count and left == 0, f"a pattern removes {removed} of {PART.count} pages, and {left} stay in the other region")
     here.set_many({"one": 1, "two": 2}, timeout=60)
     told = [here.add("new", 1), here.add("one", 2), here.incr("two"), 0 < here.ttl("two") <= 60]

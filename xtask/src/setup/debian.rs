@@ -111,11 +111,13 @@ pub fn routing_tools() -> Result<(), Failure> {
 /// The programs that `tests/redis` needs.
 pub fn redis_tools() -> Result<(), Failure> {
     redis()?;
-    provide(&[
-        ("prometheus-redis-exporter", "prometheus-redis-exporter"),
-        ("sidekiq", "ruby-sidekiq"),
-        ("openssl", "openssl"),
-    ])
+    sidekiq()?;
+    provide(&[("prometheus-redis-exporter", "prometheus-redis-exporter"), ("openssl", "openssl")])
+}
+
+/// The job queue that `tests/applications` runs in Ruby.
+pub fn sidekiq() -> Result<(), Failure> {
+    provide(&[("sidekiq", "ruby-sidekiq")])
 }
 
 /// ActiveRecord and JDBC.

@@ -87,19 +87,52 @@ def test_replies_equal_those_of_redis(server: Node, reference: redis.Redis) -> N
     assert "\n".join(f"{case}\n{ours}\n{theirs}" for case, ours, theirs in results if ours != theirs) == ""
 
 
-def test_events_equal_those_of_redis(server: Node, reference: redis.Redis) -> None:
-    def events(client: redis.Redis, classes: str) -> list[bytes]:
-        client.config_set("notify-keyspace-events", classes)
-        subscriber = Wire(port_of(client), 2)
-        subscriber.ask([b"PSUBSCRIBE", b"__keyevent*"])
-        replies(client, parsed(EVENTS))
-        found = [b""]
-        while not found[-1].endswith(b" last"):
-            found.append(b" ".join(part[1] for part in subscriber.read()[1][2:]))
-        return found
+def events(writer: redis.Redis, listener: redis.Redis, classes: str, commands: str = EVENTS) -> list[bytes]:
+    listener.config_set("notify-keyspace-events", classes)
+    subscriber = Wire(port_of(listener), 2)
+    subscriber.ask([b"PSUBSCRIBE", b"__keyevent*"])
+    replies(writer, parsed(commands))
+    found = [b""]
+    while not found[-1].endswith(b" last"):
+        found.append(b" ".join(part[1] for part in subscriber.read()[1][2:]))
+    return found
 
+
+def test_events_equal_those_of_redis(server: Node, reference: redis.Redis) -> None:
     for classes in ("EA", "En"):
-        assert events(server.redis(), classes) == events(reference, classes)
+        assert events(server.redis(), server.redis(), classes) == events(reference, reference, classes)
+
+
+def test_events_outside_the_home_equal_those_of_redis(start_cluster: Callable[..., Cluster], reference: redis.Redis) -> None:
+    """The home itself has notifications turned off. The script is long enough to run on a snapshot."""
+    cluster = start_cluster(keys="consistent", options=["--rtt-scale", "0.1"])
+    long_script = "for n = 1, 20000 do redis.call('EXISTS', KEYS[1]) end redis.call('RPUSH', KEYS[1], 1, 2) redis.call('RPOP', KEYS[1])"
+    commands = f'EVAL "{long_script}" 1 long; {EVENTS}'
+    expected = events(reference, reference, "EA", commands)
+    home, *others = cluster.regions
+    for writer, listener in [(others[0], others[0]), (home, others[1])]:
+        cluster.wait_converged()
+        assert events(cluster.redis(writer), cluster.redis(listener), "EA", commands) == expected
+
+
+def test_blocking_commands_outside_the_home_get_what_follows_them(start_cluster: Callable[..., Cluster]) -> None:
+    cluster = start_cluster(keys="consistent")
+    home, far = cluster.redis(cluster.regions[0]), Wire(cluster.resp_port(cluster.regions[2]), 2)
+    home.xgroup_create("group", "g", mkstream=True)
+    for waits, wakes in [
+        ("BLPOP list 0", "RPUSH list new"),
+        ("BLMOVE list taken LEFT LEFT 0", "RPUSH list new"),
+        ("BZPOPMIN scores 0", "ZADD scores 1 new"),
+        ("XREADGROUP GROUP g ann BLOCK 0 STREAMS group >", "XADD group * field new"),
+        ("XREAD BLOCK 0 STREAMS log $", "XADD log * field new"),
+    ]:
+        # This write is acknowledged before the distant region has it.
+        home.xadd("log", {"field": "old"})
+        far.send([waits.encode().split()])
+        wait_until(lambda: any(cluster.metric("lightcone_commands_blocked", node) for node in cluster.nodes), f"{waits} blocks")
+        home.execute_command(*wakes.split())
+        reply = repr(far.read())
+        assert "new" in reply and "old" not in reply, waits
 
 
 def test_every_command_of_redis_is_offered_or_listed_with_a_reason(server: Node, reference: redis.Redis) -> None:

@@ -100,7 +100,7 @@ pub use locks::{
 };
 pub use messages::{Audience, Message, Subscribers, Subscriptions, Topic};
 pub use monitoring::{Call, Excerpt, Monitoring, SlowEntry};
-pub use notices::{Event, Keys, Notices};
+pub use notices::{Event, Keys, Notices, is_reply};
 pub use patches::{command_of_patch, is_bookkeeping};
 pub use permissions::{AccessPolicy, Audited, Principal, SqlRights, check_command_rules};
 pub use proxying::{Access, database_prefix, matches_pattern};

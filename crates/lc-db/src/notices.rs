@@ -2,6 +2,7 @@
 //! applies, so a message crosses a link only between shards.
 
 mod names;
+mod stored;
 
 use std::collections::BTreeSet;
 
@@ -14,6 +15,8 @@ use crate::databases::{number_of, prefix};
 use crate::{End, Message, pushed_at};
 
 pub(crate) use names::events_of_command;
+pub use stored::is_reply;
+pub(crate) use stored::ops_of_events;
 
 /// The letter of an event's class, and its name.
 type Name = (u8, &'static str);
@@ -22,7 +25,7 @@ type Name = (u8, &'static str);
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Event {
     key: Bytes,
-    name: Name,
+    name: Bytes,
 }
 
 /// The letter of an event's class.
@@ -42,9 +45,14 @@ fn class_of(event: &[u8]) -> u8 {
 }
 
 impl Event {
+    fn new(key: Bytes, (letter, name): Name) -> Event {
+        debug_assert_eq!(class_of(name.as_bytes()), letter, "{name}");
+        Event { key, name: Bytes::from_static(name.as_bytes()) }
+    }
+
     /// A command has added a consumer to a group of this stream.
     pub(crate) fn of_new_consumer(key: &[u8]) -> Event {
-        Event { key: Bytes::copy_from_slice(key), name: (b't', "xgroup-createconsumer") }
+        Event::new(Bytes::copy_from_slice(key), (b't', "xgroup-createconsumer"))
     }
 }
 
@@ -130,18 +138,18 @@ impl Notices {
     /// The messages about a key that has expired.
     pub fn of_expired(self, key: &Bytes) -> Vec<Message> {
         let mut messages = Vec::new();
-        self.add(key, EXPIRED, &mut messages);
+        self.add(&Event::new(key.clone(), EXPIRED), &mut messages);
         messages
     }
 
     /// The messages about keys that were evicted from a cache table.
     pub fn of_evicted(self, keys: &[Bytes]) -> Vec<Message> {
         let mut messages = Vec::new();
-        keys.iter().for_each(|key| self.add(key, (b'e', "evicted"), &mut messages));
+        keys.iter().for_each(|key| self.add(&Event::new(key.clone(), (b'e', "evicted")), &mut messages));
         messages
     }
 
-    /// The messages about an entry that was applied. `events` are those of its commands, if they are known.
+    /// The messages about an entry that was applied. `events` are those of its commands, if this node has run them.
     pub fn of_entry(self, entry: &Entry, events: Option<Vec<Event>>, keys: &dyn Keys) -> Vec<Message> {
         let (mut expired, mut created, mut messages) = (BTreeSet::new(), BTreeSet::new(), Vec::new());
         for op in &entry.ops {
@@ -151,36 +159,36 @@ impl Notices {
                 && expired.insert(key)
                 && !keys.is_announced(key)
             {
-                self.add(key, EXPIRED, &mut messages);
+                self.add(&Event::new(key.clone(), EXPIRED), &mut messages);
             }
         }
-        let events = events.unwrap_or_else(|| events_of_ops(&entry.ops, entry.hlc, &|key| keys.exists(key)));
-        for Event { key, name } in events {
-            if name != DEL && keys.is_new(&key) && created.insert(key.clone()) {
-                self.add(&key, NEW, &mut messages);
+        let events = events.or_else(|| stored::events_in(&entry.ops));
+        for event in events.unwrap_or_else(|| events_of_ops(&entry.ops, entry.hlc, &|key| keys.exists(key))) {
+            let is_deletion = event.name == DEL.1;
+            if !is_deletion && keys.is_new(&event.key) && created.insert(event.key.clone()) {
+                self.add(&Event::new(event.key.clone(), NEW), &mut messages);
             }
-            if name != DEL || !expired.contains(&key) {
-                self.add(&key, name, &mut messages);
+            if !is_deletion || !expired.contains(&event.key) {
+                self.add(&event, &mut messages);
             }
         }
         messages
     }
 
-    fn add(self, key: &Bytes, (letter, event): Name, messages: &mut Vec<Message>) {
-        if !self.has(letter) || !KeyClass::of(key).is_notified() {
+    fn add(self, Event { key, name }: &Event, messages: &mut Vec<Message>) {
+        if !self.has(class_of(name)) || !KeyClass::of(key).is_notified() {
             return;
         }
-        debug_assert_eq!(class_of(event.as_bytes()), letter, "{event}");
         let number = number_of(key);
         let key = Bytes::copy_from_slice(&client_key(&key[prefix(number).len()..]));
         let mut add = |channel: Vec<u8>, payload| {
             messages.push(Message { is_sharded: false, channel: channel.into(), payload, database: number });
         };
         if self.has(b'K') {
-            add([format!("__keyspace@{number}__:").as_bytes(), &key].concat(), Bytes::from_static(event.as_bytes()));
+            add([format!("__keyspace@{number}__:").as_bytes(), &key].concat(), name.clone());
         }
         if self.has(b'E') {
-            add(format!("__keyevent@{number}__:{event}").into_bytes(), key);
+            add([format!("__keyevent@{number}__:").as_bytes(), name].concat(), key);
         }
     }
 
@@ -190,11 +198,11 @@ impl Notices {
 }
 
 /// The events that ops show by themselves. `exists` tells whether a key exists after them.
-fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Event> {
+pub(crate) fn events_of_ops(ops: &[Op], hlc: Hlc, exists: &dyn Fn(&[u8]) -> bool) -> Vec<Event> {
     let (mut known, mut events) = (BTreeSet::new(), Vec::new());
     let mut add = |key: &Bytes, name: Name| {
         if known.insert((key.clone(), name)) {
-            events.push(Event { key: key.clone(), name });
+            events.push(Event::new(key.clone(), name));
         }
     };
     for (at, op) in ops.iter().enumerate() {

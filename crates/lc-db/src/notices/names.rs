@@ -1,32 +1,31 @@
-//! The events of one command, under the names that Redis gives them. Only the node that executes a write knows its
-//! commands; other nodes name the events after its ops.
+//! The events of one command, under the names that Redis gives them.
 
 use bytes::Bytes;
-use lc_core::Hlc;
 use lc_crdt::Op;
 use lc_policy::KeyClass;
 
-use super::{DEL, Event, Name, events_of_ops};
+use super::{DEL, Event, Name};
 use crate::Command;
 use crate::arguments::{Args, is};
 use crate::commands::keyspace::rename::MOVE_KEY;
 
-/// The events of a command that has made these ops. `exists` tells whether a key exists afterwards.
+/// The events of a command that has made these ops. `exists` tells whether a key exists afterwards. `None` if the ops
+/// show the events by themselves.
 pub(crate) fn events_of_command(
     (command, args): (&Command, Args<'_>),
-    (ops, hlc): (&[Op], Hlc),
+    ops: &[Op],
     exists: &dyn Fn(&[u8]) -> bool,
-) -> Vec<Event> {
+) -> Option<Vec<Event>> {
     let Some(key) = ops.iter().filter_map(Op::key).find(|key| KeyClass::of(key).is_client_data()) else {
-        return Vec::new();
+        return Some(Vec::new());
     };
-    let event = |key: &[u8], name: Name| Some(Event { key: Bytes::copy_from_slice(key), name });
+    let event = |key: &[u8], name: Name| Some(Event::new(Bytes::copy_from_slice(key), name));
     let emptied = |key: &[u8]| event(key, DEL).filter(|_| !exists(key));
     let of_end = |at: usize, left, right| if args.get(at).is_some_and(|end| is(end, "left")) { left } else { right };
     let moved = |from, to| [event(args[0], (b'g', from)), event(args[1], (b'g', to)), None];
     let rotated = |pop, push| [event(args[1], (b'l', push)), event(args[0], (b'l', pop)), emptied(args[0])];
     let events = match command.name {
-        "flushall" | "flushdb" | "db:flush" | "db:flushshares" => return Vec::new(),
+        "flushall" | "flushdb" | "db:flush" | "db:flushshares" => return Some(Vec::new()),
         "rename" | "renamenx" => moved("rename_from", "rename_to"),
         name if name == MOVE_KEY.name => moved("move_from", "move_to"),
         "lmove" | "blmove" => rotated(of_end(2, "lpop", "rpop"), of_end(3, "lpush", "rpush")),
@@ -35,10 +34,10 @@ pub(crate) fn events_of_command(
         _ => match (name_of_change(command, args), name_of_store(command)) {
             (Some(name), _) => [event(key, name), emptied(key), None],
             (_, Some(name)) => [emptied(key).or_else(|| event(key, name)), None, None],
-            _ => return events_of_ops(ops, hlc, exists),
+            _ => return None,
         },
     };
-    events.into_iter().flatten().collect()
+    Some(events.into_iter().flatten().collect())
 }
 
 /// The event of a command that changes one key, unless its ops tell as much.

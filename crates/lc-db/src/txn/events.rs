@@ -1,8 +1,8 @@
-//! Names the changes of each command for keyspace notifications, while these are enabled.
+//! Names the changes of each command for keyspace notifications, while any node may need them.
 
 use super::Txn;
 use crate::arguments::Args;
-use crate::notices::{Event, events_of_command};
+use crate::notices::{Event, events_of_command, events_of_ops, ops_of_events};
 use crate::{Command, Error, Reply};
 
 /// The events so far.
@@ -23,7 +23,17 @@ impl Txn<'_> {
         self
     }
 
-    /// The events of the commands; `None` if no command has made the ops.
+    /// Adds the events of the commands to the entry, if other nodes could not tell them from its ops. Call this last.
+    #[inline]
+    pub fn store_events(&mut self) {
+        let events = self.events.as_ref().filter(|events| events.covered > 0 && self.next_part().is_none());
+        let (Some(events), Some(tables)) = (events, self.tables) else { return };
+        let exists = |key: &[u8]| self.view().exists(key).unwrap_or(true);
+        let ops = ops_of_events(&events.all, (&self.ops, self.stamp.hlc), tables, &exists);
+        self.ops.extend(ops);
+    }
+
+    /// The events of the commands; `None` if no command has made the ops, or if these show the events.
     pub fn take_events(&mut self) -> Option<Vec<Event>> {
         self.events.take().filter(|events| events.covered > 0).map(|events| events.all)
     }
@@ -49,14 +59,18 @@ impl Txn<'_> {
         }
     }
 
-    #[cold]
+    #[inline(never)]
     fn collect_events(&mut self, command: &Command, args: Args<'_>) {
         let Some(mut events) = self.events.take() else { return };
         let ops = &self.ops[events.covered.min(self.ops.len())..];
         // A row that cannot be read is no reason to say that the key is gone.
         let exists = |key: &[u8]| self.view().exists(key).unwrap_or(true);
-        events.all.extend(events_of_command((command, args), (ops, self.stamp.hlc), &exists));
-        events.covered = self.ops.len();
+        let named = events_of_command((command, args), ops, &exists);
+        // Most writes are one such command, and cost nothing more.
+        if named.is_some() || !self.runs_alone() || !events.all.is_empty() {
+            events.all.extend(named.unwrap_or_else(|| events_of_ops(ops, self.stamp.hlc, &exists)));
+            events.covered = self.ops.len();
+        }
         self.events = Some(events);
     }
 }

@@ -6,11 +6,14 @@ mod overdue;
 use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use lc_core::Level;
 use lc_crdt::{Entry, Op, Rows, head_row};
 use lc_db::{Event, Keys, Message, Notices};
+use lc_policy::Tables;
 
 use super::Member;
 use super::storage::records::{Records, life_of};
+use crate::Settings;
 use crate::unsynced::key_hash;
 
 #[derive(Default)]
@@ -59,6 +62,12 @@ impl Notifier {
     /// Which changes of keys are told.
     pub(super) fn notices(&self) -> Notices {
         self.notices
+    }
+
+    /// Whether entries must name their events. Any other node may have subscribers, whatever this node's setting is.
+    pub(super) fn stores_events(&self, settings: &Settings, tables: &Tables) -> bool {
+        let may_be_announced = !settings.peers.is_empty() || self.notices.tell_anything();
+        may_be_announced && tables.has_primaries() && tables.level() >= Level::SAFE_DEFAULTS
     }
 
     /// The key that an op deletes, if notifications have to say that it had expired. Call before the op is applied.

@@ -42,7 +42,7 @@ impl FailoverState {
     pub(crate) fn count_own_write(&mut self, settings: &Settings, tables: &Tables, ops: &[Op], is_expiry: bool) {
         if !self.write_origins.is_empty() && !is_expiry && !lc_crdt::Entry::is_marked_as_slot_move(ops) {
             // Only a forwarded write stores its reply.
-            let origin = (!ops.iter().any(|op| matches!(op, Op::Answered { .. }))).then_some(settings.node);
+            let origin = (!ops.iter().any(lc_db::is_reply)).then_some(settings.node);
             self.count_write(settings, tables, origin, ops.iter().filter_map(Op::key).map(AsRef::as_ref));
         }
     }

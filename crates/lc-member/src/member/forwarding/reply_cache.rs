@@ -7,7 +7,7 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 use lc_core::{Dot, ReplicaId};
 use lc_crdt::{Entry, Op};
-use lc_db::{Again, View, possible_reply_keys, reply_key};
+use lc_db::{Again, View, is_reply, possible_reply_keys, reply_key};
 use lc_journal::{Journal, Position};
 use lc_policy::{KeyClass, Tables, mark_of_question};
 use lc_repl::Time;
@@ -42,6 +42,9 @@ impl ReplyCache {
         // Replies are the last ops of their write.
         for op in entry.ops.iter().rev() {
             let Op::Answered { key, reply } = op else { break };
+            if !is_reply(op) {
+                continue;
+            }
             // A copy, because the entry's bytes are a part of a larger frame.
             let (key, reply) = (Bytes::copy_from_slice(key), Bytes::copy_from_slice(reply));
             self.bytes += key.len() + reply.len() + REPLY_BYTES;
@@ -70,7 +73,7 @@ impl ReplyCache {
             let read = journal.read(from, CHUNK_BYTES, |record| {
                 if record.replica == me.0
                     && let Ok(entry) = Entry::decode(record.payload)
-                    && matches!(entry.ops.last(), Some(Op::Answered { .. }))
+                    && entry.ops.iter().any(is_reply)
                 {
                     // Every reply since the first stored one was stored too.
                     own_from_ms.get_or_insert(entry.hlc.ms());
@@ -168,7 +171,7 @@ impl Member {
     /// Whether a stranded write was applied after all, because its sender retried it at the new primary.
     pub fn counts_after_all(&self, stranded: &Entry) -> Result<bool, lc_db::Error> {
         // Further replies are those of earlier requests in the write's pipeline.
-        let own = stranded.ops.iter().find(|op| matches!(op, Op::Answered { .. })).and_then(Op::key);
+        let own = stranded.ops.iter().find(|op| is_reply(op)).and_then(Op::key);
         own.map_or(Ok(false), |key| Ok(View::new(&self.records, NEVER_ENDED, 0).string(key)?.is_some()))
     }
 

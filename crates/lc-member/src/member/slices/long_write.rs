@@ -31,6 +31,7 @@ use crate::{Outlines, Wait, Written};
 pub struct LongWrite {
     id: u64,
     takes_locks: bool,
+    stores_events: bool,
     rows: Overlay,
     tables: Arc<Tables>,
     outlines: Arc<Outlines>,
@@ -115,9 +116,13 @@ impl LongWrite {
             self.rows.restart(&heads);
             let stamp = Stamp { dot: self.dot, hlc: self.hlc, deps: &self.deps };
             let txn = Txn::new(&mut self.rows, stamp, self.now_ms, self.seed).under(&self.tables);
+            let txn = txn.with_events(self.stores_events);
             let mut txn = txn.in_region(&self.region).with_quotas(&self.quotas).resume(self.part);
             let (outcome, was_killed) = lc_db::observe_kills(|| run(&mut txn));
             self.was_killed |= was_killed;
+            if outcome.is_ok() {
+                txn.store_events();
+            }
             let (next, ops) = (txn.next_part(), txn.into_ops());
             let claims = self.claims.as_ref().filter(|_| outcome.is_ok() && !ops.is_empty());
             match claims.and_then(|claims| claims.instead_of(&self.deps, &ops, attempt)) {
@@ -220,6 +225,7 @@ impl Member {
         Some(Written::Long(Box::new(LongWrite {
             id,
             takes_locks,
+            stores_events: self.exchange.notifier.stores_events(&self.settings, &self.tables),
             rows,
             tables: self.tables.clone(),
             outlines: self.outlines.clone(),

@@ -192,7 +192,8 @@ impl Member {
             let stamp = Stamp { dot, hlc, deps: &deps };
             let part = self.write_path.part;
             let must_not_wait = self.records.is_remote && fetches.is_some();
-            let has_notices = self.exchange.notifier.notices().tell_anything();
+            let stores_events = self.exchange.notifier.stores_events(&self.settings, &self.tables);
+            let has_notices = stores_events || self.exchange.notifier.notices().tell_anything();
             let checks_sources = part.is_none() && self.commits.has_unguarded_writes();
             let txn =
                 Txn::new(&mut self.records, stamp, wall_ms, write.seed).under(&self.tables).with_events(has_notices);
@@ -205,6 +206,9 @@ impl Member {
                 && let Some(fetches) = &mut fetches
             {
                 (outcome, **fetches) = (Err(RowError::Cold.into()), started);
+            }
+            if stores_events && outcome.is_ok() {
+                txn.store_events();
             }
             let (next, events, uses, ops) = (txn.next_part(), txn.take_events(), txn.take_key_uses(), txn.into_ops());
             let is_over_budget =

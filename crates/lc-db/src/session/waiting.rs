@@ -10,16 +10,18 @@
 
 use bytes::Bytes;
 use lc_crdt::Kind;
+use lc_policy::Read;
 
 use super::{Session, refs};
 use crate::arguments::Args;
 use crate::command_spec::{Command, Group};
+use crate::commands::streams::xread::relative_ids;
 use crate::commands::{before_wait, block_timeout, find, keys_of, with_last_ids};
 use crate::forwarded_write::goes_elsewhere;
 use crate::key_list::in_one_buffer;
 use crate::session::engine::{Engine, Turn};
 use crate::shard_route::{Words, inner_command, owned};
-use crate::{Error, Reply};
+use crate::{Error, ForwardedWrite, Reply};
 
 /// A command that waits.
 #[derive(Default)]
@@ -62,13 +64,13 @@ impl Session {
             };
             let now_ms = engine.host().now_ms();
             let until_ms = block_timeout.ms.map(|wait_ms| now_ms.saturating_add(wait_ms));
-            let args = if command.run.writes() { None } else { Some(last_ids(engine, &keys_of(command, args), args)?) };
-            self.waiting = Some(Waiting { until_ms, args, has_waited: false });
+            self.waiting = Some(Waiting { until_ms, ..Waiting::default() });
         }
-        let known = self.waiting.as_ref().and_then(|waiting| waiting.args.clone());
-        let outcome = match known {
-            Some(known) => self.take_turn_in_line(command, &refs(&known), engine),
-            None => self.take_turn_in_line(command, args, engine),
+        let outcome = match command.run.writes() {
+            true => self.take_turn_in_line(command, args, engine),
+            false => self
+                .fixed_args(command, args, engine)
+                .and_then(|known| self.take_turn_in_line(command, &refs(&known), engine)),
         };
         let outcome = match (outcome, before_wait(command, args)) {
             // The time is up, and a last attempt gives the refusal.
@@ -81,6 +83,55 @@ impl Session {
             engine.leave_wait_queue();
         }
         outcome
+    }
+
+    /// The arguments of `XREAD` with the ids that `$` stood for when the command came.
+    fn fixed_args(&mut self, command: &Command, args: Args<'_>, engine: &mut dyn Engine) -> Result<Vec<Bytes>, Error> {
+        if let Some(known) = self.waiting.as_ref().and_then(|waiting| waiting.args.clone()) {
+            return Ok(known);
+        }
+        let keys = keys_of(command, args);
+        let known = match self.last_ids_at_primary(&keys, args, engine)? {
+            Some(known) => known,
+            None => last_ids(engine, &keys, args)?,
+        };
+        self.waiting.get_or_insert_default().args = Some(known.clone());
+        Ok(known)
+    }
+
+    /// Like [`last_ids`], for a strong read. This node may lack entries that were acknowledged before the command came,
+    /// and would return them as new ones. `None`: this node's own records tell the ids.
+    fn last_ids_at_primary(
+        &mut self,
+        keys: Args<'_>,
+        args: Args<'_>,
+        engine: &mut dyn Engine,
+    ) -> Result<Option<Vec<Bytes>>, Error> {
+        let (relative, Ok(dials)) = (relative_ids(args)?, self.caller.dials(engine, keys)) else { return Ok(None) };
+        let is_elsewhere = dials.read == Read::Strong && goes_elsewhere(&engine.tables(), engine.node(), keys)?;
+        if relative.is_empty() || !is_elsewhere && !self.caller.routing.is_resumed() {
+            return Ok(None);
+        }
+        let last_entry =
+            |&(key, _): &(usize, usize)| owned(&[b"xrevrange".as_slice(), args[key], b"+", b"-", b"COUNT", b"1"]);
+        let commands = relative.iter().map(last_entry).collect::<Vec<_>>().into();
+        let request = ForwardedWrite { commands, is_transaction: true, ..ForwardedWrite::default() };
+        let reply = self.forward(engine, request, dials.ack_timeout_ms)?;
+        self.caller.routing.restart();
+        let ranges = match reply {
+            Some(Reply::Array(ranges)) => ranges,
+            Some(Reply::Error(error)) => return Err(error),
+            _ => return Ok(None),
+        };
+        let mut known = owned(args);
+        for ((_, id), range) in relative.into_iter().zip(&ranges) {
+            match first_id(range) {
+                Some(last) if args[id] == b"$" => known[id] = last.clone(),
+                Some(_) => {}
+                None => known[id] = Bytes::from_static(b"0-0"),
+            }
+        }
+        Ok(Some(known))
     }
 
     fn take_turn_in_line(
@@ -202,6 +253,13 @@ fn last_ids(engine: &mut dyn Engine, keys: &[&[u8]], args: Args<'_>) -> Result<V
         Ok(Reply::Nil)
     })?;
     Ok(known)
+}
+
+/// The id of the first entry in a reply of `XREVRANGE`.
+fn first_id(range: &Reply) -> Option<&Bytes> {
+    let Reply::Array(entries) = range else { return None };
+    let Reply::Array(entry) = entries.first()? else { return None };
+    if let Reply::Bulk(id) = entry.first()? { Some(id) } else { None }
 }
 
 /// How long a command waits at another node before that answers that there is nothing.

@@ -153,6 +153,12 @@ pub(crate) fn with_last_ids(view: &View<'_>, args: Args<'_>) -> Result<Vec<Bytes
     Ok(words)
 }
 
+/// The places of the keys and ids in `XREAD` whose id stands for the end of their stream.
+pub(crate) fn relative_ids(args: Args<'_>) -> Result<Vec<(usize, usize)>, Error> {
+    let (first, count) = parse(&XREAD, args)?.keys;
+    Ok((first..first + count).map(|at| (at, at + count)).filter(|(_, id)| matches!(args[*id], b"$" | b"+")).collect())
+}
+
 fn read_of_group(txn: &mut Txn<'_>, args: Args<'_>) -> Result<Reply, Error> {
     let options = parse(&XREADGROUP, args)?;
     let (group, consumer) = options.group.unwrap_or_default();

@@ -198,6 +198,7 @@ impl<P> Replicator<P> {
     pub fn set_placement(&mut self, version: u64) {
         if std::mem::replace(&mut self.placement, version) != version {
             self.peers.values_mut().flat_map(|peer| peer.streams.values_mut()).for_each(Stream::reset_backoff);
+            self.request_relayed_again();
             if self.placement_required > 0 {
                 // Peers withhold their entries until the next heartbeat, so it is due now.
                 self.peers.values_mut().for_each(|peer| peer.told_at = Time::ZERO);

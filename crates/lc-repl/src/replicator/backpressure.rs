@@ -33,6 +33,17 @@ impl<P> Replicator<P> {
         }
     }
 
+    /// Assumes that the entries which relays were asked for have been dropped. A node drops those of a fenced primary until it
+    /// learns of the failover, and the new primary's writes get no copy here before they have arrived.
+    pub(super) fn request_relayed_again(&mut self) {
+        for (&origin, gap) in &self.gaps {
+            if let Some((sender, _)) = gap.asked {
+                let applied = self.applied.get(origin);
+                self.dropped.entry(origin).or_insert(Dropped { sender, after: applied..applied + 1 });
+            }
+        }
+    }
+
     /// Whether dropped entries wait for [`Input::Resume`](super::Input::Resume).
     pub fn has_dropped(&self) -> bool {
         self.dropped.iter().any(|(origin, dropped)| self.applied.get(*origin) >= dropped.after.start)

@@ -11,11 +11,10 @@ from polling import TIMEOUT_S
 
 
 def spare_ports(count: int) -> list[int]:
-    """Ports that nobody has at this moment, for TCP and UDP."""
+    """Consecutive ports that nobody has at this moment, for TCP and UDP."""
     found: list[int] = []
     for port in range(FIRST_PORT, FIRST_PORT + 2600):
-        if is_free(port):
-            found.append(port)
+        found = [*found, port] if is_free(port) else []
         if len(found) == count:
             return found
     raise RuntimeError("no spare ports")

@@ -16,9 +16,8 @@ COUNT_ONE = "return redis.call('INCR', ARGV[1])"
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:
-    with running_cluster(tmp_path_factory.mktemp("c"), options=["--rtt-scale", "0.1"]) as cluster:
-        cluster.cli("table", "alter", "default", "--writers", "consensus")
-        cluster.create_table("jobs", "--writers", "consensus")
+    with running_cluster(tmp_path_factory.mktemp("c"), keys="consistent", options=["--rtt-scale", "0.1"]) as cluster:
+        cluster.create_table("jobs")
         cluster.create_table("db2", "--writers", f"consensus({NEAR})", "--hash-tags", "off")
         yield cluster
 
@@ -60,8 +59,7 @@ def test_a_listing_fails_in_a_region_that_is_cut_off(cluster: Cluster) -> None:
 
 
 def test_a_listing_covers_several_homes_and_leaves_out_tables_stored_elsewhere(start_cluster: Callable[..., Cluster]) -> None:
-    cluster = start_cluster(options=["--rtt-scale", "0.1"])
-    cluster.cli("table", "alter", "default", "--writers", "consensus")
+    cluster = start_cluster(keys="consistent", options=["--rtt-scale", "0.1"])
     cluster.create_table("users", "--writers", "consensus(segment(2))")
     strong = ["--home", NEAR, "--read", "strong", "--ack", "local", "--failover", "manual"]
     cluster.create_table("shared", *strong, "--placement", f"{NEAR},{FAR}")
@@ -126,11 +124,12 @@ def test_a_flush_in_a_transaction_or_script_is_atomic(cluster: Cluster) -> None:
 
 def test_a_single_server_runs_keyless_scripts_and_flushes(node: Node) -> None:
     node.start()
-    node.cli("table", "alter", "default", "--home", "us-east", "--read", "strong")
     client = node.redis()
     assert client.eval(COUNT_ONE, 0, "n") == 1 and client.keys() == ["n"]
     assert client.pipeline().flushall().set("a", 1).dbsize().execute() == [True, True, 1]
     assert client.eval("redis.call('FLUSHALL') return redis.call('DBSIZE')", 0) == 0
+    assert client.set("a", 1) and client.mget("a", "b") == ["1", None] and client.flushdb() and client.keys() == []
+    assert [client.info("stats")[name] for name in ("keyspace_hits", "keyspace_misses")] == [1, 1]
 
 
 def fill(port: int, key: str, megabytes: int) -> list[bytes]:
@@ -158,7 +157,6 @@ def test_the_limit_of_a_reply_is_that_of_the_clients_node(new_node: Callable[...
     other = new_node("eu-west", inviter=home)
     other.configure("[limits]\nreply_bytes_max = 160000000")
     other.start()
-    home.cli("table", "alter", "default", "--home", "us-east", "--read", "strong")
     elements = fill(home.port, "big", 140)
     with Pipeline(other.port) as pipeline:
         assert pipeline.run([("LRANGE", "big", 0, -1)]) == [elements]

@@ -24,6 +24,9 @@ def alike(words: Words, theirs: Reply, ours: Reply) -> bool:
         # Programs go by the first word, unless that is the one for everything.
         code = theirs[1].split(" ", 1)[0]
         return code != "ERR" and code == ours[1].split(" ", 1)[0]
+    if name == b"WAIT":
+        # The other two regions are replicas, and this Redis has none.
+        return ours[0] == ":" and 0 <= ours[1] <= 2
     if name in PICKED_AT_RANDOM:
         return shape(theirs) == shape(ours)
     if name.startswith((b"GEOSEARCH", b"GEORADIUS")) and theirs[0] == "*":

@@ -1,4 +1,4 @@
-"""Random commands with random arguments, sent to a Redis and to one region of Lightcone, which must answer alike.
+"""Random commands with random arguments, sent to a Redis and to a region of Lightcone that is not the home, which must answer alike.
 
 Commands and their options are those of docs/reference/commands.md. What that page says is different may be; everything else is a fault, and is told
 with the fewest lines that show it. Starts both servers, and ends them."""
@@ -85,15 +85,18 @@ def main() -> int:
     parser.add_argument("--data", type=Path, required=True)
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--commands", type=int, default=10_000)
+    parser.add_argument("--keys", nargs="+", default=["consistent"], help="values of `lightcone dev --keys`, one cluster for each")
     arguments = parser.parse_args()
     checks = Checks()
     named, looked_for = set(grammar.differences(PAGE)), set(DIFFERENCES)
     checks.hold(named == looked_for, f"docs/reference/commands.md names the differences that are looked for {sorted(named ^ looked_for) or ''}")
-    with Servers(arguments.binary, arguments.data) as servers:
-        stage = Stage(servers)
-        facts(servers, checks)
-        told_cases(stage, checks)
-        drawn(stage, checks, arguments.seed, arguments.commands)
+    for keys in arguments.keys:
+        print(f"{keys} keys", flush=True)
+        with Servers(arguments.binary, arguments.data, keys) as servers:
+            stage = Stage(servers)
+            facts(servers, checks)
+            told_cases(stage, checks)
+            drawn(stage, checks, arguments.seed, arguments.commands)
     print(checks.total())
     return checks.failed > 0
 

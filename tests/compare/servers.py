@@ -15,12 +15,14 @@ Line = tuple[str, Words]
 
 
 class Servers:
-    """A Redis and one region of Lightcone, both without data at first."""
+    """A Redis and the second of three regions of Lightcone, both without data at first. The first region is the home of
+    consistent keys, so their commands are forwarded."""
 
-    def __init__(self, lightcone: str, home: Path) -> None:
+    def __init__(self, lightcone: str, home: Path, keys: str) -> None:
         self.lightcone, self.home = lightcone, home
-        self.redis_port, self.port, http, control = spare_ports(4)
-        self.ports = ["--resp-base", str(self.port), "--http-base", str(http), "--control-port", str(control)]
+        self.redis_port, control, resp, self.port, _, http, _, _ = spare_ports(8)
+        self.options = ["--resp-base", str(resp), "--http-base", str(http), "--control-port", str(control)]
+        self.options += ["--sql-base", "off", "--rtt-scale", "0", "--jitter-ms", "0", "--keys", keys]
         self.stack = ExitStack()
 
     def __enter__(self) -> Self:
@@ -29,7 +31,7 @@ class Servers:
         redis = ["redis-server", "--port", str(self.redis_port), "--bind", "127.0.0.1", "--save", ""]
         self.start("redis", "Ready to accept connections", *redis, "--dir", str(self.home))
         data = ["--data", str(self.home / "world")]
-        self.start("lightcone", "ready", self.lightcone, "dev", "--regions", "us-east", *self.ports, *data)
+        self.start("lightcone", "ready", self.lightcone, "dev", *self.options, *data)
         return self
 
     def start(self, name: str, ready: str, *command: str) -> None:

@@ -1,4 +1,4 @@
-//! Clients that others wrote, against a running region: `tests/clients/`.
+//! Clients that others wrote, against a region that is not the home of the keys: `tests/clients/`.
 
 use std::process::Command;
 
@@ -7,7 +7,7 @@ use crate::form::Form;
 use crate::job::Job;
 use crate::setup::{debian, node, python};
 use crate::tally::{Tally, counted};
-use crate::world::{Region, World};
+use crate::world::{DEFAULT_REGIONS, Region, World};
 use crate::{cargo, process, workspace};
 
 /// A client, and the command that tries it on a region.
@@ -68,8 +68,9 @@ fn try_all(named: &[String], passed_on: &[String]) -> Result<Tally, Failure> {
 
 /// In a world of its own: one that an earlier client spoiled would blame the next one.
 fn try_one((name, command): &Client, passed_on: &[String]) -> Result<Tally, Failure> {
-    let world = World::start(&format!("clients-{name}"), &["us-east"], &[])?;
-    counted(command(&world.regions[0])?.args(passed_on))
+    let world = World::start(&format!("clients-{name}"), DEFAULT_REGIONS, &["--rtt-scale", "0", "--jitter-ms", "0"])?;
+    // The first region is the home, so the second forwards every command on keys.
+    counted(command(&world.regions[1])?.args(passed_on))
 }
 
 fn redis_cli(region: &Region) -> Result<Command, Failure> {

@@ -47,9 +47,13 @@ pub const SUITES: &[Suite] = &[
     suite("cluster", "test failover, forwarding, placement, a single node and more").prepare(cluster),
     suite(
         "compare",
-        "send random commands to Redis and to one region, and compare the replies; --seed N, --commands N",
+        "send random commands to Redis and to a region outside the home, and compare the replies; --seed N, --commands N, \
+         --keys KIND",
     )
-    .runs(|form| vec![format!("--commands {}", if form == Form::Short { 6000 } else { 200_000 })]),
+    .runs(|form| match form {
+        Form::Short => vec!["--commands 6000".to_owned()],
+        Form::Long | Form::Soak => vec!["--commands 100000 --keys consistent active-active".to_owned()],
+    }),
     suite("crash", "SIGKILL real servers at random times under load; --rounds N, --seed S, --json, --notices")
         .runs(|form| vec![format!("--rounds {} --notices", if form == Form::Short { 5 } else { 30 })]),
     suite("disk", "fill the small disk of a real server, in its own mount namespace"),

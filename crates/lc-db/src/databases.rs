@@ -16,7 +16,7 @@ use crate::commands::keyspace::rename;
 use crate::commands::scripts::{eval, fcall, function};
 use crate::commands::server::memory;
 use crate::commands::transactions::conditional;
-use crate::keyless::{Scope, has_stand_ins};
+use crate::keyless::{Scope, has_stand_ins, may_clear};
 use crate::{Arity, Error, KeySpec, Part, Reply, Txn, View, check_clears};
 
 /// A command as it runs on the keys of a table.
@@ -284,7 +284,7 @@ pub(crate) fn flush_all(txn: &mut Txn<'_>) -> Result<Reply, Error> {
 /// Whether this is a flush in a transaction or script while tables have homes. It names each key that it deletes, because
 /// a failover discards the writes of a table by their keys.
 fn is_flushed_in_one_entry(txn: &Txn<'_>, scope: Scope<'_>) -> Result<bool, Error> {
-    match txn.tables().filter(|tables| has_stand_ins(tables) && !txn.runs_alone()) {
+    match txn.tables().filter(|tables| has_stand_ins(tables) && !may_clear(tables) && !txn.runs_alone()) {
         Some(tables) => txn.check_flushes(tables, scope).map(|()| true),
         None => Ok(false),
     }

@@ -198,6 +198,7 @@ impl ForwardedWrite {
         (mark, again): (Option<&[u8]>, Option<&Again>),
         foreign: Option<&Foreign>,
     ) -> Result<Reply, Error> {
+        txn.is_forwarded = true;
         if let Some(lock) = &self.lock {
             return lock.run(txn);
         }
@@ -271,7 +272,9 @@ impl ForwardedWrite {
             txn.isolation = Isolation::Strong;
         }
         let capacity = Capacity::for_reply(bounds.unwrap_or(FORWARDED));
-        let replies = run_queue_once(txn, id, &queue, &capacity, &mut Lookups::default())?;
+        let mut lookups = Lookups::default();
+        let replies = run_queue_once(txn, id, &queue, &capacity, &mut lookups)?;
+        txn.add_lookups(lookups);
         Ok(Reply::Array(replies.into_iter().map(|reply| reply.unwrap_or(Reply::Nil)).collect()))
     }
 
@@ -472,11 +475,11 @@ pub(crate) fn goes_elsewhere(tables: &Tables, me: NodeId, keys: &[&[u8]]) -> Res
     })
 }
 
-/// Refuses a command that writes to every key where tables have homes.
+/// Refuses a command that writes to every key, where tables have homes and the server is not alone.
 pub fn check_clears(tables: &Tables) -> Result<(), Error> {
-    match tables.has_primaries() {
-        false => Ok(()),
-        true => Err(Error::CrossHome(
+    match crate::keyless::may_clear(tables) {
+        true => Ok(()),
+        false => Err(Error::CrossHome(
             "the cluster has tables with a home, so a flush takes several writes; send it outside of a transaction or \
                 script, or upgrade every node"
                 .to_owned(),

@@ -133,6 +133,16 @@ pub(crate) fn has_stand_ins(tables: &Tables) -> bool {
     tables.has_primaries() && tables.level() >= Level::SAFE_DEFAULTS
 }
 
+/// Whether one op may delete all keys. It names no table, so no failover could discard it. It also deletes SQL rows and
+/// stranded writes. So while tables have homes, it is for a single server that has neither.
+pub(crate) fn may_clear(tables: &Tables) -> bool {
+    let homes = tables.homes();
+    let is_alone = || homes.is_single_node && tables.remotes().is_empty() && tables.shard().is_none();
+    let is_settled = || homes.discards.is_empty() && homes.waiting.is_empty() && tables.preparing().is_none();
+    let has_sql = || tables.iter().any(|table| sql_database(&table.name).is_some());
+    !tables.has_primaries() || has_stand_ins(tables) && is_alone() && is_settled() && !has_sql()
+}
+
 /// Refuses a script's listing or flush if it covers a table that the script was not `routed` for.
 pub(crate) fn check_scope_in_script(
     view: &View<'_>,
@@ -142,7 +152,7 @@ pub(crate) fn check_scope_in_script(
 ) -> Result<(), Error> {
     let Some(tables) = view.tables().filter(|tables| has_stand_ins(tables)) else { return Ok(()) };
     let missed = match Keyless::of(command, args) {
-        Some(Keyless::Flush(scope)) => {
+        Some(Keyless::Flush(scope)) if !may_clear(tables) => {
             let shares = shares_of(tables, scope.tables(tables).filter(|table| table.policy.writers != Writers::Any));
             shares.into_iter().find(|key| view.table_beyond(&[key], routed).is_some())
         }

@@ -444,7 +444,7 @@ impl Session {
             return self.resume_fetch(engine);
         }
         let keys = commands::keys_of(command, args);
-        let dials = match self.caller.dials(engine, &keys) {
+        let mut dials = match self.caller.dials(engine, &keys) {
             Err(Error::Elsewhere { .. }) if !self.caller.routing.may_have_run() => {
                 return self.run_outside(command, args, engine);
             }
@@ -454,7 +454,13 @@ impl Session {
         if let Some(sought) = sought(command, args) {
             held_here(&engine.tables(), engine.region(), &[sought])?;
         }
-        match Keyless::of(command, args) {
+        let keyless = Keyless::of(command, args);
+        // The dial of `default` says nothing about a read that uses no record, such as `OBJECT HELP`.
+        let uses_no_record = keys.is_empty() && !matches!(keyless, Some(Keyless::Listing(_)));
+        if uses_no_record && dials.read == Read::Strong && (keyless.is_none() || self.caller.levels().read.is_none()) {
+            dials.read = Read::Session;
+        }
+        match keyless {
             Some(keyless) => self.run_keyless((command, args), keyless, (&keys, dials), engine),
             None => self.run_with_dials((command, args), &keys, &dials, engine),
         }
@@ -505,7 +511,7 @@ impl Session {
             Run::Read(run) => {
                 let run = |view: &View<'_>, args: Args<'_>| match stand_ins.is_empty() {
                     true => run(view, args),
-                    false => run(&view.with_stand_ins(&stand_ins), args),
+                    false => view.with_stand_ins(&stand_ins, |view| run(view, args)),
                 };
                 let complete = |requirement: ReadRequirement| requirement.into_read(command, args);
                 if let Some(reply) = self.caller.prepare_read(engine, (keys, dials), &complete)? {
@@ -514,7 +520,11 @@ impl Session {
                 if dials.read == Read::Strong {
                     let run =
                         &mut |view: &View<'_>| bounded_at(Isolation::Strong, view, bounds, |view| run(view, args));
-                    return self.read_latest(engine, (command, args), keys, dials, run);
+                    let mut lookups = Lookups::default();
+                    let outcome =
+                        self.read_latest(engine, (command, args), keys, dials, &mut counted(&mut lookups, run));
+                    self.lookups.add(lookups);
+                    return outcome;
                 }
                 let from = if dials.read == Read::Eventual { keys.len() } else { self.awaited_keys() };
                 let locked = std::cell::Cell::new(None);

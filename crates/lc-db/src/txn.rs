@@ -70,6 +70,8 @@ pub struct Txn<'a> {
     pub(crate) reply_scope: ReplyScope,
     /// See [`crate::ForwardedWrite::stand_ins`].
     pub(crate) stand_ins: Vec<Bytes>,
+    /// Whether this node executes the write as the primary for a client of another node.
+    pub(crate) is_forwarded: bool,
     /// Set if this is a transaction over several primaries.
     attempt: Option<Box<AttemptId>>,
     pub(crate) isolation: Isolation,
@@ -125,6 +127,7 @@ impl<'a> Txn<'a> {
             has_placements: false,
             reply_scope: ReplyScope::default(),
             stand_ins: Vec::new(),
+            is_forwarded: false,
             attempt: None,
             isolation: Isolation::Write,
             key_uses: None,
@@ -234,7 +237,7 @@ impl<'a> Txn<'a> {
         match self.tables {
             Some(tables) => {
                 let view = view.under(tables).unlisting(&self.reply_scope.unlisted).routed_by(&self.stand_ins);
-                view.in_attempt(self.attempt.as_deref()).isolated(self.isolation)
+                view.in_attempt(self.attempt.as_deref()).isolated(self.isolation).forwarded(self.is_forwarded)
             }
             None => view,
         }

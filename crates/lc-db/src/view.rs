@@ -53,6 +53,7 @@ pub struct View<'a> {
     unlisted: &'a [String],
     /// See [`crate::ForwardedWrite::stand_ins`].
     stand_ins: &'a [Bytes],
+    is_forwarded: bool,
     /// The budget for gathered data; `None`: the caller limits it.
     capacity: Option<&'a Capacity>,
     beyond: Option<Box<Beyond>>,
@@ -100,6 +101,7 @@ impl<'a> View<'a> {
             tables: None,
             unlisted: &[],
             stand_ins: &[],
+            is_forwarded: false,
             capacity: None,
             beyond: None,
             attempt: None,
@@ -152,9 +154,9 @@ impl<'a> View<'a> {
     /// The same view, whose key listings leave out the tables with these names.
     pub(crate) fn leaving_out<'b>(&'b self, unlisted: &'b [String]) -> View<'b> {
         let random = StdCell::new(self.random.get());
-        let View { tables, stand_ins, capacity, attempt, isolation, quotas, maps, .. } = *self;
+        let View { tables, stand_ins, is_forwarded, capacity, attempt, isolation, quotas, maps, .. } = *self;
         let new = View::new(self.rows, self.now_ms, 0);
-        View { random, tables, unlisted, stand_ins, capacity, attempt, isolation, quotas, maps, ..new }
+        View { random, tables, unlisted, stand_ins, is_forwarded, capacity, attempt, isolation, quotas, maps, ..new }
     }
 
     /// Sets the stand-ins by which the command was routed.
@@ -166,9 +168,21 @@ impl<'a> View<'a> {
         self.stand_ins
     }
 
-    /// The same view for a command that was routed by these stand-ins.
-    pub(crate) fn with_stand_ins<'b>(&'b self, stand_ins: &'b [Bytes]) -> View<'b> {
-        self.leaving_out(self.unlisted).routed_by(stand_ins)
+    /// Runs a read that was routed by these stand-ins.
+    pub(crate) fn with_stand_ins<T>(&self, stand_ins: &[Bytes], read: impl FnOnce(&View<'_>) -> T) -> T {
+        let view = self.leaving_out(self.unlisted).routed_by(stand_ins);
+        let outcome = read(&view);
+        self.add_lookups(view.lookups());
+        outcome
+    }
+
+    /// Sets whether the command comes from a client of another node.
+    pub(crate) fn forwarded(self, is_forwarded: bool) -> View<'a> {
+        View { is_forwarded, ..self }
+    }
+
+    pub(crate) fn is_forwarded(&self) -> bool {
+        self.is_forwarded
     }
 
     /// The limits of the reply that is being gathered.

@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 use lc_core::{NodeId, VersionVector};
 use lc_crdt::JoinedKeys;
-use lc_db::{AckRequirement, Again, Error, Forwardable, ReadRequirement, Receipt, Reply, Source, Turn};
+use lc_db::{AckRequirement, Again, Error, Forwardable, Lookups, ReadRequirement, Receipt, Reply, Source, Turn};
 use lc_journal::Position;
 use lc_policy::{Ack, Copies};
 use lc_repl::Time;
@@ -70,6 +70,8 @@ pub struct Request<T = Ticket> {
     place: Option<Ticket>,
     last: Last,
     read_keys: ReadKeys,
+    /// The keys that primaries have looked up for this connection.
+    forwarded_lookups: Lookups,
 }
 
 /// The outcome of the operation's last [`Wait::Peer`].
@@ -127,6 +129,7 @@ impl<T> Request<T> {
             place: None,
             last: Last::default(),
             read_keys: ReadKeys::default(),
+            forwarded_lookups: Lookups::default(),
         }
     }
 
@@ -223,6 +226,7 @@ impl<T> Request<T> {
             Settled::Merged(merged, delivered) => self.answer = Answer::Merged(merged, delivered),
             Settled::Answered(reply, delivered) => {
                 self.seen = delivered.seen.clone();
+                self.forwarded_lookups.add(delivered.lookups);
                 self.last = Last {
                     wrote: delivered.write_ack.is_some(),
                     ack: delivered.write_ack.unwrap_or_default(),
@@ -339,6 +343,11 @@ impl<T> Request<T> {
     /// Takes the vector that the last answer showed beyond what is applied here.
     pub fn take_seen(&mut self) -> VersionVector {
         std::mem::take(&mut self.seen)
+    }
+
+    /// Takes the counts of the keys that primaries have looked up for this connection.
+    pub fn take_forwarded_lookups(&mut self) -> Lookups {
+        std::mem::take(&mut self.forwarded_lookups)
     }
 
     /// The copies that the last write was to have, the executing node's among them.

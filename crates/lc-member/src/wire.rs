@@ -188,6 +188,8 @@ pub enum ForwardOutcome {
         entry: VersionVector,
         /// How many regions or zones have it.
         held_by: u16,
+        /// The keys that its commands looked up, for the statistics of the client's node.
+        lookups: lc_db::Lookups,
     },
     /// Nothing was done, and the question may be asked again, perhaps of another node.
     NotHere {

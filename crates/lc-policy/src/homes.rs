@@ -14,6 +14,8 @@ use crate::{
 pub struct Homes {
     /// The primary of each region.
     pub nodes: BTreeMap<String, NodeId>,
+    /// Whether the cluster has exactly one node.
+    pub is_single_node: bool,
     /// For a table and a region: the primary that replaced the region's first one.
     pub seats: BTreeMap<String, BTreeMap<String, NodeId>>,
     /// For tables whose keys name their home: the regions that replace others, which have failed or left the cluster.

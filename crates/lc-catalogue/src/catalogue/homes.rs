@@ -143,6 +143,7 @@ impl Catalogue {
         let renewed = self.active_nodes().filter(|node| node.incarnation > 0);
         Homes {
             nodes,
+            is_single_node: self.active_nodes().count() == 1,
             incarnations: renewed.map(|node| (node.id, node.incarnation)).collect(),
             seats: seats.collect(),
             heirs: self.primaries.heirs.clone(),

@@ -99,6 +99,18 @@ fn a_flush_in_a_transaction_or_script_is_one_entry_at_the_primary() {
 }
 
 #[test]
+fn a_single_server_flushes_with_one_op() {
+    for flush in [&["FLUSHALL"][..], &["FLUSHDB"], &["MULTI", "FLUSHALL", "EXEC"]] {
+        let tables = homed(&[("default", "oslo")]);
+        let homes = Homes { is_single_node: true, ..tables.homes().clone() };
+        let mut oslo = Replica::new(0).under(Arc::new(tables.with_homes(homes)));
+        oslo.run("MSET a 1 b 2");
+        run_all(&mut oslo, flush);
+        assert!(matches!(oslo.journal[1].ops[..], [lc_crdt::Op::Clear { .. }]), "{flush:?}");
+    }
+}
+
+#[test]
 fn a_flush_over_several_primaries_is_refused_with_its_whole_transaction() {
     let mut oslo = oslo(&[("default", "oslo"), ("orders", "rome")]);
     oslo.run("SET a 1");

@@ -1,4 +1,4 @@
-//! `FLUSHALL` and `FLUSHDB` when tables have a home: a series of ordinary writes, each at the primary of its keys.
+//! `FLUSHALL` and `FLUSHDB` when tables have a home, except on a single server: a series of ordinary writes, each at the primary of its keys.
 //!
 //! Each write deletes a bounded number of keys, and is acknowledged as its tables require before the next one begins. The
 //! primary finds the keys, so the series also deletes those that have not replicated to the client's node yet.
@@ -13,7 +13,7 @@ use super::{Engine, Session, refs};
 use crate::arguments::{Args, database, int, is};
 use crate::databases::{number_of, prefix};
 use crate::forwarded_write::awaits_regions;
-use crate::keyless::Scope;
+use crate::keyless::{Scope, may_clear};
 use crate::{Arity, Command, Error, Group, KeySpec, ReadRequirement, Reply, Run, Txn, held_here};
 
 /// Deletes the next keys of the shares that its keys stand for. The reply is the next cursor, or 0 at the end.
@@ -48,7 +48,7 @@ impl Session {
     pub(super) fn flushes_in_steps(&self, engine: &dyn Engine) -> bool {
         // One op for all keys would delete the second copy of moving slots too.
         let needs_steps =
-            |it: &Tables| it.has_primaries() && it.level() >= Level::CONSENSUS || it.slot_moves().running.is_some();
+            |it: &Tables| !may_clear(it) && it.level() >= Level::CONSENSUS || it.slot_moves().running.is_some();
         let begins = || self.queue.is_none() && !self.caller.routing.may_have_run() && needs_steps(&engine.tables());
         self.flush.is_some() || begins()
     }

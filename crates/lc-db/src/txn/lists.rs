@@ -52,10 +52,12 @@ impl Txn<'_> {
             return Ok(values);
         }
         check_kind(&stored.head, Kind::List)?;
+        // The values go into the reply, and not into the entry.
+        let capacity = crate::Capacity::for_reply(self.bounds);
         if count > 0 {
             view.each_cell((key, Kind::List), b"".as_slice()..BEHIND_ALL, end == End::Right, &mut |place, cell| {
                 let value = cell.visible().map(text_of).unwrap_or_default();
-                full = view.take(value.len());
+                full = capacity.take(value.len());
                 values.push(value);
                 places.push(Bytes::copy_from_slice(place));
                 full.is_ok() && values.len() < count

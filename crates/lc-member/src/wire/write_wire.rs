@@ -4,7 +4,7 @@ use bytes::Bytes;
 use lc_core::limits;
 use lc_core::wire::{Malformed, Reader, put_bytes};
 use lc_db::across::Role;
-use lc_db::{ForwardedWrite, LockRequest, Reply, ReplyLimits};
+use lc_db::{ForwardedWrite, LockRequest, Lookups, Reply, ReplyLimits};
 use prost::Message;
 
 use super::{Answer, ForwardOutcome, FrameError, Intent, Target, WriteRequest, encoded, pairs, vector};
@@ -104,10 +104,12 @@ pub(super) fn decoded(message: WriteRequestMessage) -> Result<WriteRequest, Fram
 pub(super) fn of_outcome(by: u64, outcome: &ForwardOutcome) -> OutcomeMessage {
     let message = OutcomeMessage { by, ..OutcomeMessage::default() };
     match outcome {
-        ForwardOutcome::Reply { reply, entry, held_by } => OutcomeMessage {
+        ForwardOutcome::Reply { reply, entry, held_by, lookups } => OutcomeMessage {
             reply: Some(encoded(|out| reply.encode(out))),
             entry: pairs(entry),
             held_by: (*held_by).into(),
+            hits: lookups.hits,
+            misses: lookups.misses,
             ..message
         },
         ForwardOutcome::NotHere { why, attempt } => {
@@ -124,7 +126,8 @@ pub(super) fn decoded_outcome(message: OutcomeMessage) -> Result<Answer, FrameEr
             let reply = Reply::decode(&mut reader)?;
             reader.end("reply")?;
             let held_by = message.held_by.min(limits::REPLICAS_MAX as u32) as u16;
-            ForwardOutcome::Reply { reply, entry: vector(&message.entry)?, held_by }
+            let lookups = Lookups { hits: message.hits, misses: message.misses };
+            ForwardOutcome::Reply { reply, entry: vector(&message.entry)?, held_by, lookups }
         }
         (None, Some(why)) => ForwardOutcome::NotHere { why, attempt: message.attempt },
         (None, None) => ForwardOutcome::Unknown,
@@ -210,6 +213,10 @@ pub(super) struct OutcomeMessage {
     entry: Vec<u64>,
     #[prost(uint32, tag = "4")]
     held_by: u32,
+    #[prost(uint64, tag = "40")]
+    hits: u64,
+    #[prost(uint64, tag = "41")]
+    misses: u64,
     #[prost(string, optional, tag = "5")]
     not_here: Option<String>,
     #[prost(uint32, tag = "6")]
@@ -262,7 +269,12 @@ mod tests {
         assert_eq!(read, ask);
         let entry: VersionVector = [(ReplicaId(2), 9)].into_iter().collect();
         for outcome in [
-            ForwardOutcome::Reply { reply: Reply::Int(3), entry, held_by: 2 },
+            ForwardOutcome::Reply {
+                reply: Reply::Int(3),
+                entry,
+                held_by: 2,
+                lookups: lc_db::Lookups { hits: 4, misses: 1 },
+            },
             ForwardOutcome::NotHere { why: "eu-west is the primary".to_owned(), attempt: 3 },
             ForwardOutcome::Unknown,
         ] {

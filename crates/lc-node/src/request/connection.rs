@@ -99,6 +99,7 @@ impl Connection {
         // A removed node gets no more writes or messages, so the client would wait for ever.
         session.closing |= self.client.is_passive() && self.node.control_plane.removal.is_known();
         self.node.audit.collect(&mut session.caller);
+        session.lookups.add(self.request.take_forwarded_lookups());
         self.node.clients.count_lookups(std::mem::take(&mut session.lookups));
     }
 

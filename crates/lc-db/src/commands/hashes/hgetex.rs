@@ -66,10 +66,10 @@ fn each_value(
     fields: Args<'_>,
     change: impl Fn(&mut Txn<'_>, &[u8]) -> Result<(), Error>,
 ) -> Result<Reply, Error> {
-    let mut values = Vec::new();
+    let (mut values, capacity) = (Vec::new(), crate::Capacity::for_reply(*txn.bounds()));
     for field in fields {
         let value = txn.view().field(key, field)?;
-        txn.view().take(value.as_ref().map_or(0, Bytes::len))?;
+        capacity.take(value.as_ref().map_or(0, Bytes::len))?;
         if value.is_some() {
             change(txn, field)?;
         }

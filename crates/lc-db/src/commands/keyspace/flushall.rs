@@ -10,7 +10,7 @@ pub(crate) static FLUSHALL: Command = Command {
     group: Group::Keys,
     keys: KeySpec::NONE,
     syntax: "[ASYNC | SYNC]",
-    summary: "Removes every key, in all regions. While a table has a home it takes several writes, so it is not atomic. In a transaction or script it is one write, which needs tables with one primary, placement and ack, and deletes about 11 MiB of key names at most. ASYNC and SYNC are accepted and ignored.",
+    summary: "Removes every key, in all regions. While a table has a home it takes several writes, so it is not atomic, except on a single server without SQL databases. In a transaction or script it is one write, which needs tables with one primary, placement and ack, and deletes about 11 MiB of key names at most. ASYNC and SYNC are accepted and ignored.",
     concurrent: "As DEL of every key: concurrent writes from other regions survive. Function libraries stay, as if they were loaded again.",
     run: Run::Write(run),
 };

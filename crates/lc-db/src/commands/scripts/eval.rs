@@ -145,9 +145,9 @@ pub(crate) fn run_writing(
     txn.run_together();
     // After such an error the records are half changed, so the script must not go on, whatever it catches.
     let (mut fatal, mut lookups) = (None, Lookups::default());
-    let has_budget = txn.view().has_budget();
+    let mode = RunMode::of(&txn.view());
     let mut notes = ScriptNotes::new(scope, txn.tables(), keys);
-    let outcome = run(&text, (&shown_keys(keys, database), arguments), has_budget, &mut |words| {
+    let outcome = run(&text, (&shown_keys(keys, database), arguments), mode, &mut |words| {
         if let Some(error) = &fatal {
             return Err(Error::clone(error));
         }
@@ -205,7 +205,7 @@ pub(crate) fn read_in(view: &View<'_>, args: Args<'_>, text: &Text<'_>, scope: &
     // A script that catches a temporary failure would answer as if the record were something else.
     let mut fatal = None;
     let mut notes = ScriptNotes::new(scope, view.tables(), keys);
-    let outcome = run(&text, (&shown_keys(keys, database), arguments), view.has_budget(), &mut |words| {
+    let outcome = run(&text, (&shown_keys(keys, database), arguments), RunMode::of(view), &mut |words| {
         let reply = call_in(words, scope, &mut selected, &mut |command, args| {
             let used = keys_to_check(view, command, args);
             check_in_script(view, command, args, &named)?;
@@ -331,10 +331,24 @@ const BUDGET: Duration = Duration::from_millis(15);
 /// The same for the memory that it has allocated. `table.concat` takes up to 30 ms for so much.
 const BUDGET_BYTES: usize = 4 << 20;
 
+/// How a node runs a script.
+#[derive(Clone, Copy)]
+struct RunMode {
+    has_budget: bool,
+    /// The client's node caches such a script. If this node did too, the client's `SCRIPT FLUSH` would miss it.
+    is_forwarded: bool,
+}
+
+impl RunMode {
+    fn of(view: &View<'_>) -> RunMode {
+        RunMode { has_budget: view.has_budget(), is_forwarded: view.is_forwarded() }
+    }
+}
+
 fn run(
     text: &[u8],
     (keys, arguments): (Args<'_>, Args<'_>),
-    has_budget: bool,
+    RunMode { has_budget, is_forwarded }: RunMode,
     call: &mut Call<'_>,
 ) -> Result<Reply, Error> {
     let mut limits = Limits::default();
@@ -353,7 +367,7 @@ fn run(
     if has_budget && matches!(outcome, Err(Failure::TimeUp)) {
         return Err(RowError::OverBudget.into());
     }
-    if !matches!(outcome, Err(Failure::Compile(_))) {
+    if !is_forwarded && !matches!(outcome, Err(Failure::Compile(_))) {
         library::remember(text);
     }
     outcome.map(reply_of).map_err(|failure| refusal(failure, limits))

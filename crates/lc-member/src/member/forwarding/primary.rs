@@ -11,7 +11,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use lc_core::{Level, NodeId, VersionVector};
 use lc_db::across::{Facts, Foreign, Step};
-use lc_db::{AckRequirement, Again, Error, ForwardedWrite, Message, Reply, ReplyLimits, Txn};
+use lc_db::{AckRequirement, Again, Error, ForwardedWrite, Lookups, Message, Reply, ReplyLimits, Txn};
 use lc_journal::Position;
 use lc_policy::Tables;
 use lc_repl::{Input, Replicator, Time};
@@ -44,6 +44,8 @@ pub(super) struct Primary {
     long: long_requests::LongRequests,
     /// Messages that the current forwarded script has published.
     messages: Vec<Message>,
+    /// The keys that the current forwarded write has looked up.
+    lookups: Lookups,
     /// Nodes to which `process` has been sent.
     pub(super) introduced: BTreeSet<NodeId>,
 }
@@ -99,6 +101,7 @@ pub(super) struct Executed {
     wait: Option<Position>,
     pub ticket: Option<Ticket>,
     held_by: u16,
+    lookups: Lookups,
 }
 
 /// What the commands of a forwarded write need beside the request, and their results beside the reply.
@@ -114,6 +117,7 @@ struct Execution {
     /// The memory reserved for a large reply.
     free_bytes: usize,
     messages: Vec<Message>,
+    lookups: Lookups,
     /// The size of the reply, if it is too large for the reply cache.
     large_bytes: Option<usize>,
 }
@@ -141,6 +145,10 @@ impl Execution {
             return Err(Error::NoHome("the primary is busy delivering other large replies".to_owned()));
         }
         self.messages = txn.take_messages();
+        // The further entries of a large copy look up nothing more.
+        if self.lookups == Lookups::default() {
+            self.lookups = txn.lookups();
+        }
         Ok(reply)
     }
 }
@@ -162,7 +170,14 @@ impl Origin {
 impl Executed {
     /// The reply of a command that has written nothing.
     pub(super) fn without_write(reply: Reply) -> Executed {
-        Executed { reply, entry: VersionVector::new(), wait: None, ticket: None, held_by: 0 }
+        Executed {
+            reply,
+            entry: VersionVector::new(),
+            wait: None,
+            ticket: None,
+            held_by: 0,
+            lookups: Lookups::default(),
+        }
     }
 }
 
@@ -604,6 +619,7 @@ impl Member {
         }
         let messages = std::mem::take(&mut self.exchange.forwarding.primary.messages);
         self.publish_after(&dependency, messages);
+        let lookups = std::mem::take(&mut self.exchange.forwarding.primary.lookups);
         // A request may ask for more copies of the data that it reads, or of the write that it repeats, than the table does.
         let shows_earlier = write.id.is_some() || write.is_repeatable() || again.is_some();
         let ack_requirement =
@@ -622,10 +638,10 @@ impl Member {
                 None if write.is_read() => VersionVector::new(),
                 None => self.last_writes_of(&touched),
             };
-            return Ok(Some(Executed { entry, wait, ticket, ..Executed::without_write(reply) }));
+            return Ok(Some(Executed { entry, wait, ticket, lookups, ..Executed::without_write(reply) }));
         }
         self.failover.count_forwarded_write(&self.settings, &self.tables, origin.route.node, &origin.label);
-        Ok(Some(Executed { reply, entry: only(dot), wait, ticket, held_by: 1 }))
+        Ok(Some(Executed { reply, entry: only(dot), wait, ticket, held_by: 1, lookups }))
     }
 
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {
@@ -641,6 +657,7 @@ impl Member {
             facts: request.write.step().map(|step| serving::facts(self, step)).unwrap_or_default(),
             free_bytes: primary.large_replies.free_bytes(),
             messages: Vec::new(),
+            lookups: Lookups::default(),
             large_bytes: None,
         }
     }
@@ -680,6 +697,7 @@ impl Member {
         match outcome {
             Ok(reply) => {
                 primary.messages.extend(execution.messages);
+                primary.lookups = execution.lookups;
                 if let Some(bytes) = execution.large_bytes {
                     primary.large_replies.reserve(now, origin.request_id(), bytes);
                 }
@@ -720,10 +738,10 @@ impl Member {
             executed.ticket.is_none() && executed.wait.is_none_or(|wait| wait <= durable)
         };
         let ready: Vec<_> = self.exchange.forwarding.primary.unanswered.extract_if(.., is_ready).collect();
-        for (origin, Executed { reply, entry, held_by, .. }) in ready {
+        for (origin, Executed { reply, entry, held_by, lookups, .. }) in ready {
             let primary = &mut self.exchange.forwarding.primary;
             let nil_at = matches!(reply, Reply::Nil | Reply::NilArray).then_some(self.tables.version);
-            let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by });
+            let frame = primary.frame(origin.id, ForwardOutcome::Reply { reply, entry, held_by, lookups });
             let request = origin.request_id();
             let is_small = frame.len() <= CACHED_BYTES_MAX + ENVELOPE_BYTES_MAX;
             let cached = if is_small { frame.clone() } else { primary.frame(origin.id, ForwardOutcome::Unknown) };

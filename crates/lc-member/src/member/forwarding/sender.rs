@@ -597,7 +597,7 @@ impl Member {
         }
         let arrived = Arrived { from: (from, process), outcome, frame_bytes: bytes };
         for (ticket, write, Arrived { outcome, frame_bytes, .. }) in sender.end_in_order(ticket, arrived) {
-            let ForwardOutcome::Reply { reply, entry, held_by } = outcome else {
+            let ForwardOutcome::Reply { reply, entry, held_by, lookups } = outcome else {
                 let region = self.region_of(from);
                 let why = format!("the primary in {region} no longer has the reply: the write may have been applied");
                 return self.exchange.requests.settle(ticket, Settled::Failed(Error::Unknown(why)));
@@ -608,7 +608,8 @@ impl Member {
             let write_ack = write.write.ack.or_else(of_table).filter(|_| !write.write.is_read());
             let (regions, copies) = (vec![from], usize::from(held_by));
             let staleness = write_ack.is_none().then_some(Time::ZERO);
-            let delivered = Delivered { regions, copies, seen: entry, write_ack, staleness, ..write.delivered(now) };
+            let delivered =
+                Delivered { regions, copies, seen: entry, write_ack, staleness, lookups, ..write.delivered(now) };
             let reply = write.reply_from(process, reply);
             let early = EarlyReply { ticket, reply, delivered, since: write.since, until: now + HELD_MAX };
             let sender = &mut self.exchange.forwarding.sender;

@@ -61,6 +61,8 @@ pub struct Delivered {
     pub write_ack: Option<Ack>,
     /// For a write that this node executes after a failover, its outcome at the previous primary.
     pub again: Option<Box<Again>>,
+    /// The keys that a primary has looked up for it.
+    pub lookups: lc_db::Lookups,
 }
 
 /// Requests that wait, and settled ones that were not fetched yet.

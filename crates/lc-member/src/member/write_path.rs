@@ -158,7 +158,8 @@ impl Member {
                 Some(key) => self.exchange.waiters.changed(*key),
                 None => self.exchange.waiters.call_all(),
             }
-            if self.tables.has_primaries() {
+            // Removing an expired key changes nothing that a client can watch: the expiry itself changed the key's state.
+            if self.tables.has_primaries() && !self.exchange.notifier.removes_ended {
                 match key {
                     Some(key) => self.exchange.recently.changed(*key, entry.dot),
                     None => self.exchange.recently.changed_all(entry.dot),

@@ -16,10 +16,13 @@ import pytest
 TIMEOUT_S = 60
 
 LOCK_TIMER = "times the client's own retry loop to 50 ms or 1 s; test_competing_locks covers the server's part"
+LOCK_EXTENSION = "must extend a lock and read its expiry within 100 ms; test_extend_lock covers the server's part"
 LOCK_EXPIRY = "must release a lock within 100 ms; test_lock and test_releasing_unlocked_lock_raises_error cover the server's part"
 RECONNECT = "needs each reply within 100 ms; the tests test_resubscribe_to_* cover the server's part"
 LEFT_OUT = {
     "tests/test_commands.py::TestRedisCommands::test_getex": "needs TTL within 500 ms of GETEX; tests/compare covers GETEX",
+    "tests/test_lock.py::TestLock::test_extend_lock_float": LOCK_EXTENSION,
+    "tests/test_asyncio/test_lock.py::TestLock::test_extend_lock_float": LOCK_EXTENSION,
     "tests/test_lock.py::TestLock::test_blocking_timeout": LOCK_TIMER,
     "tests/test_lock.py::TestLock::test_context_manager_blocking_timeout": LOCK_TIMER,
     "tests/test_lock.py::TestLock::test_high_sleep_small_blocking_timeout": LOCK_TIMER,

@@ -70,8 +70,8 @@ fn capitalised(text: &str) -> String {
 const INTRODUCTION: &str = "\
 # Compatibility with Redis
 
-Lightcone speaks RESP2 and RESP3 and implements the COUNT commands below as Redis 7 does. Within one region, a client
-sees the same replies, error messages and edge cases. Every region accepts writes. The last column gives the merged
+Lightcone speaks RESP2 and RESP3 and implements the COUNT commands below as Redis 7 does. By default, a client in any
+region sees the same replies, error messages and edge cases. The last column is for active-active tables: it gives the merged
 result when commands run concurrently in several regions, before the regions have received each other's writes. An
 unsupported command returns an error that says so.
 

@@ -46,5 +46,5 @@ def test_a_counter_keeps_its_units_when_its_table_gets_and_loses_a_home(cluster:
     cluster.cli("table", "alter", "default", "--writers", "consensus")
     assert reserve(NEAR, 70) == 10
     assert error(cluster, FAR, "QUOTA.RESERVE", "stock", 11).startswith("SOLDOUT")
-    cluster.cli("table", "alter", "default", "--writers", "any")
+    cluster.cli("table", "alter", "default", "--preset", "full-geode")
     assert reserve(FAR, 10) == 0

@@ -1,13 +1,15 @@
 """An import ends with success only once its source has stopped taking writes."""
 
+import random
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
 import pytest
+import redis
 from harness import Cluster
-from migration import LIBRARY, Following, Start, assert_same, client, contents, fill, transfer, url, writing
+from migration import LIBRARY, Following, Start, assert_same, client, contents, fill, random_write, transfer, url
 
 NOTIFYING = ("--notify-keyspace-events", "EA")
 # The source's settings, and the import's options.
@@ -93,9 +95,12 @@ def test_the_default_table_is_imported_outside_its_home(
         client(source).execute_command("SAVE")
         result = transfer("import", "--from", tmp_path / str(source) / "dump.rdb", "--to", url(target))
     else:
-        with writing(source):
-            following = Following(stack, source, target, *METHODS[method][1])
-            following.wait_ready()
+        following = Following(stack, source, target, *METHODS[method][1])
+        following.wait_ready()
+        dice, databases = random.Random(1), [client(source), client(source, 3)]
+        for _ in range(1000):
+            with suppress(redis.ResponseError):
+                dice.choice(databases).execute_command(*random_write(dice))
         result = following.cut_over()
     assert result["warnings"] == []
     assert_same(contents(source), contents(cluster.resp_port("us-east")))

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::checkpoint::Position;
 use super::import::Import;
 use super::read_back::ReadBack;
-use super::replay::{Diverged, Write, number};
+use super::replay::{Diverged, Write, grouped_by_database, number};
 use super::replication::Feed;
 use super::source::Redis;
 use super::target::{Batch, Lightcone};
@@ -79,7 +79,7 @@ impl<'a> Follower<'a> {
         loop {
             let before = self.position.offset;
             self.import.report.counts().sources[self.number].lag_bytes = Some(offset.saturating_sub(before));
-            let writes = self.next_writes(offset).await?;
+            let writes = grouped_by_database(self.next_writes(offset).await?);
             self.send(&writes).await?;
             self.copy_pending().await?;
             self.feed.acknowledge(self.position.offset);

@@ -197,9 +197,38 @@ impl Diverged {
     }
 }
 
+/// Reorders writes so that few of them need a `SELECT`, which costs a round trip outside a table's home. Each key's
+/// writes keep their order.
+pub(super) fn grouped_by_database<T>(writes: Vec<(Write, T)>) -> Vec<(Write, T)> {
+    if writes.iter().all(|(write, _)| write.database == writes[0].0.database) {
+        return writes;
+    }
+    let mut groups: Vec<Vec<(Write, T)>> = Vec::new();
+    let mut last_group_of = BTreeMap::<Key, usize>::new();
+    for (write, rest) in writes {
+        let earliest = write.keys.iter().filter_map(|key| last_group_of.get(key).copied()).max().unwrap_or(0);
+        let at =
+            (earliest..groups.len()).find(|at| groups[*at][0].0.database == write.database).unwrap_or(groups.len());
+        if at == groups.len() {
+            groups.push(Vec::new());
+        }
+        last_group_of.extend(write.keys.iter().map(|key| (key.clone(), at)));
+        groups[at].push((write, rest));
+    }
+    groups.into_iter().flatten().collect()
+}
+
 #[cfg(test)]
 mod tests {
-    use super::{Diverged, Key, Reply, Write};
+    use super::{Diverged, Key, Reply, Write, grouped_by_database};
+
+    #[test]
+    fn writes_are_grouped_by_database_unless_they_share_a_key() {
+        let stream = [(0, "incr a"), (3, "del a"), (0, "incr b"), (0, "move a 3"), (3, "incr a"), (3, "incr c")];
+        let write = |(database, line): (u64, &str)| Write::new(line.split(' ').map(Vec::from).collect(), database, 0);
+        let grouped = grouped_by_database(stream.into_iter().map(write).zip(0..).collect::<Vec<(Write, u32)>>());
+        assert_eq!(Vec::from_iter(grouped.iter().map(|(_, number)| *number)), [0, 2, 1, 5, 3, 4]);
+    }
 
     fn write(line: &str, offset: u64) -> Write {
         Write::new(line.split(' ').map(Vec::from).collect(), 0, offset)

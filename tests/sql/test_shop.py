@@ -1,6 +1,7 @@
 """examples/shop, as its README starts it."""
 
 import http.client
+import json
 import re
 import subprocess
 import sys
@@ -84,7 +85,18 @@ class Customer:
             self.orders.append(reference)
 
 
+def wait_for_first_purge(http_port: int) -> None:
+    """The shop's restrictions start a purge. It would compress earlier rows, so that a search of the files misses them."""
+
+    def is_purged() -> bool:
+        erasures = json.loads(must("erase", "status", "--json", "--at", f"http://127.0.0.1:{http_port}"))["erasures"]
+        return all(it["state"] == "purged" for it in erasures)
+
+    wait_until(is_purged, "the purge has ended", 150)
+
+
 def test_orders_continue_without_a_region_and_eu_customers_stay_in_the_eu(ports, tmp_path):
+    wait_for_first_purge(ports["http-base"])
     american, *europeans = customers = [Customer(region, ports["gateway-port"]) for region in (US, WEST, NORTH)]
     # This one is abroad.
     europeans[1].gateway = american.gateway

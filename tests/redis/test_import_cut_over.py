@@ -9,7 +9,18 @@ from pathlib import Path
 import pytest
 import redis
 from harness import Cluster
-from migration import LIBRARY, Following, Start, assert_same, client, contents, fill, random_write, transfer, url
+from migration import (
+    LIBRARY,
+    Following,
+    Start,
+    assert_same,
+    client,
+    contents,
+    fill,
+    random_write,
+    transfer,
+    url,
+)
 
 NOTIFYING = ("--notify-keyspace-events", "EA")
 # The source's settings, and the import's options.

@@ -45,8 +45,8 @@ COPIES = [
     "MERGE INTO archive USING payments p ON true WHEN MATCHED THEN UPDATE SET iban = p.iban",
     "WITH gone AS (DELETE FROM payments RETURNING iban) INSERT INTO archive (iban) TABLE gone",
     "WITH same AS (UPDATE payments SET iban = iban RETURNING iban) UPDATE archive SET iban = (TABLE same)",
-    f"WITH old AS (INSERT INTO users (id, crdb_region) VALUES (1, '{EU}') ON CONFLICT (crdb_region, id) DO UPDATE SET id = 1 RETURNING name) "
-    "INSERT INTO archive (iban) TABLE old",
+    (f"WITH old AS (INSERT INTO users (id, crdb_region) VALUES (1, '{EU}') ON CONFLICT (crdb_region, id) DO UPDATE SET id = 1 RETURNING name) "
+    "INSERT INTO archive (iban) TABLE old"),
     f"UPDATE users u SET name = o.name FROM users o WHERE u.crdb_region = '{US}' AND o.crdb_region = '{EU}'",
     f"UPDATE users SET crdb_region = '{US}', id = 3 WHERE crdb_region = '{EU}'",
     "UPDATE split SET country = 'us'",
@@ -59,10 +59,10 @@ COPIES = [
     "EXPLAIN ANALYZE INSERT INTO archive (iban) TABLE payments",
     "DO $$ DECLARE v text := iban(); BEGIN INSERT INTO archive (iban) VALUES (v); END $$",
     "PREPARE p AS INSERT INTO archive (iban) VALUES ($1); EXECUTE p(iban())",
-    "DECLARE c CURSOR FOR SELECT CASE WHEN n = 2 THEN keep(iban) END FROM (SELECT * FROM payments, generate_series(1, 2) n ORDER BY n OFFSET 0) s; "
-    "MOVE 1 c; FETCH c",
-    "DO $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR TABLE payments; END $$; "
-    "DO $$ DECLARE c refcursor := 'c'; v text; BEGIN FETCH c INTO v; PERFORM keep(v); END $$",
+    ("DECLARE c CURSOR FOR SELECT CASE WHEN n = 2 THEN keep(iban) END FROM (SELECT * FROM payments, generate_series(1, 2) n ORDER BY n OFFSET 0) s; "
+    "MOVE 1 c; FETCH c"),
+    ("DO $$ DECLARE c refcursor := 'c'; BEGIN OPEN c FOR TABLE payments; END $$; "
+    "DO $$ DECLARE c refcursor := 'c'; v text; BEGIN FETCH c INTO v; PERFORM keep(v); END $$"),
 ]
 # These run at the main primary, which must be inside in order to read the rows.
 DDL_COPIES = [

@@ -304,24 +304,9 @@ impl Change {
     /// The level of a cluster whose members can all read the change.
     pub fn level(&self) -> Level {
         let zoned = |is_zoned: bool| if is_zoned { Level::ZONES } else { Level::FIRST };
-        let dials = |writers: Option<&Writers>, ack: Option<&Ack>, failover: Option<&Failover>| match writers {
-            _ if failover.is_some_and(Failover::is_auto) => Level::FAILOVER,
-            Some(Writers::Home(_)) => Level::HOMES,
-            _ => zoned(matches!(ack, Some(Ack::Zones(_)))),
-        };
         match self {
-            Change::Genesis { founding: Some(_), .. } => Level::SAFE_DEFAULTS,
-            _ if self.names_durability() => Level::SAFE_DEFAULTS,
+            _ if self.needs_safe_defaults() => Level::SAFE_DEFAULTS,
             Change::Restore(restore) if restore.origin.is_some() || restore.merged.is_some() => Level::LIFECYCLE,
-            Change::Primary(PrimaryStep::Count(_)) => Level::SAFE_DEFAULTS,
-            Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
-                if policy.ack == Ack::InSync =>
-            {
-                Level::SAFE_DEFAULTS
-            }
-            Change::AlterTable { alteration: Alteration::Change(change), .. } if change.ack == Some(Ack::InSync) => {
-                Level::SAFE_DEFAULTS
-            }
             _ if self.concerns_residency() => Level::CONSENSUS,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. }
                 if policy.rehome.window().is_some()
@@ -369,10 +354,10 @@ impl Change {
             Change::Genesis { nodes, .. } => zoned(nodes.iter().any(|claim| claim.zone.is_some())),
             Change::RegisterNode(claim) => zoned(claim.zone.is_some()),
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. } => {
-                dials(Some(&policy.writers), Some(&policy.ack), Some(&policy.failover))
+                level_of_dials(Some(&policy.writers), Some(&policy.ack), Some(&policy.failover))
             }
             Change::AlterTable { alteration: Alteration::Change(change), .. } => {
-                dials(change.writers.as_ref(), change.ack.as_ref(), change.failover.as_ref())
+                level_of_dials(change.writers.as_ref(), change.ack.as_ref(), change.failover.as_ref())
             }
             Change::Prepare { change } | Change::Prepared { change, .. } => change.level(),
             Change::Arrived { node, .. } => zoned(node.is_some()),
@@ -384,16 +369,30 @@ impl Change {
         }
     }
 
-    fn names_durability(&self) -> bool {
-        let follows = |policy: &Policy| policy.durability == Durability::Auto;
+    /// Whether the change has a field, step or dial that only level 16 knows.
+    fn needs_safe_defaults(&self) -> bool {
+        let is_new = |policy: &Policy| policy.durability == Durability::Auto || policy.ack == Ack::InSync;
         match self {
+            Change::Genesis { founding: Some(_), .. } | Change::Primary(PrimaryStep::Count(_)) => true,
             Change::CreateTable { policy, .. } | Change::AlterTable { alteration: Alteration::Replace(policy), .. } => {
-                follows(policy)
+                is_new(policy)
             }
-            Change::AlterTable { alteration: Alteration::Change(change), .. } => change.durability.is_some(),
-            Change::Restore(restore) => restore.tables.iter().any(|table| follows(&table.policy)),
+            Change::AlterTable { alteration: Alteration::Change(change), .. } => {
+                change.durability.is_some() || change.ack == Some(Ack::InSync)
+            }
+            Change::Restore(restore) => restore.tables.iter().any(|table| is_new(&table.policy)),
             _ => false,
         }
+    }
+}
+
+/// The level that a table's `writers`, `ack` and `failover` need, if its other dials need none.
+fn level_of_dials(writers: Option<&Writers>, ack: Option<&Ack>, failover: Option<&Failover>) -> Level {
+    match (writers, ack) {
+        _ if failover.is_some_and(Failover::is_auto) => Level::FAILOVER,
+        (Some(Writers::Home(_)), _) => Level::HOMES,
+        (_, Some(Ack::Zones(_))) => Level::ZONES,
+        _ => Level::FIRST,
     }
 }
 

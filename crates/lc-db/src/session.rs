@@ -474,9 +474,9 @@ impl Session {
         dials: &Dials,
         engine: &mut dyn Engine,
     ) -> Result<Reply, Error> {
-        let (bounds, stand_ins) = (engine.host().bounds(), self.stand_ins.clone());
         match command.run {
             Run::Write(run) => {
+                let (bounds, stand_ins) = (engine.host().bounds(), self.stand_ins.clone());
                 if command.name == "flushall" {
                     check_clears(&engine.tables())?;
                 }
@@ -508,40 +508,48 @@ impl Session {
                 self.keep(beside, engine, outcome.is_ok());
                 outcome
             }
-            Run::Read(run) => {
-                let run = |view: &View<'_>, args: Args<'_>| match stand_ins.is_empty() {
-                    true => run(view, args),
-                    false => view.with_stand_ins(&stand_ins, |view| run(view, args)),
-                };
-                let complete = |requirement: ReadRequirement| requirement.into_read(command, args);
-                if let Some(reply) = self.caller.prepare_read(engine, (keys, dials), &complete)? {
-                    return Ok(reply);
-                }
-                if dials.read == Read::Strong {
-                    let run =
-                        &mut |view: &View<'_>| bounded_at(Isolation::Strong, view, bounds, |view| run(view, args));
-                    let mut lookups = Lookups::default();
-                    let outcome =
-                        self.read_latest(engine, (command, args), keys, dials, &mut counted(&mut lookups, run));
-                    self.lookups.add(lookups);
-                    return outcome;
-                }
-                let from = if dials.read == Read::Eventual { keys.len() } else { self.awaited_keys() };
-                let locked = std::cell::Cell::new(None);
-                let run = &mut |view: &View<'_>| {
-                    locked.set(view.first_locked_across(keys, from)?);
-                    bounded(view, bounds, |view| run(view, args))
-                };
-                let pattern = sought(command, args).filter(|it| !engine.tables().spans_partitions(literal_prefix(it)));
-                engine.list_only(pattern);
-                let outcome =
-                    self.caller.read_by_dials(engine, (keys, dials), &complete, &mut counted(&mut self.lookups, run));
-                engine.list_only(None);
-                let locked = locked.get().filter(|_| outcome != Err(Error::Later));
-                locked.map_or(outcome, |at| Err(self.await_key(engine, keys, at)))
-            }
+            Run::Read(run) => self.run_read((command, args), keys, dials, engine, run),
             Run::Session(_) | Run::Transaction(_) => unreachable!("dispatch sends reads and writes only"),
         }
+    }
+
+    /// Runs a read of keys that this region stores, at the level that its dials ask for.
+    fn run_read(
+        &mut self,
+        (command, args): (&'static Command, Args<'_>),
+        keys: &[&[u8]],
+        dials: &Dials,
+        engine: &mut dyn Engine,
+        run: fn(&View<'_>, Args<'_>) -> Result<Reply, Error>,
+    ) -> Result<Reply, Error> {
+        let (bounds, stand_ins) = (engine.host().bounds(), self.stand_ins.clone());
+        let run = |view: &View<'_>, args: Args<'_>| match stand_ins.is_empty() {
+            true => run(view, args),
+            false => view.with_stand_ins(&stand_ins, |view| run(view, args)),
+        };
+        let complete = |requirement: ReadRequirement| requirement.into_read(command, args);
+        if let Some(reply) = self.caller.prepare_read(engine, (keys, dials), &complete)? {
+            return Ok(reply);
+        }
+        if dials.read == Read::Strong {
+            let run = &mut |view: &View<'_>| bounded_at(Isolation::Strong, view, bounds, |view| run(view, args));
+            let mut lookups = Lookups::default();
+            let outcome = self.read_latest(engine, (command, args), keys, dials, &mut counted(&mut lookups, run));
+            self.lookups.add(lookups);
+            return outcome;
+        }
+        let from = if dials.read == Read::Eventual { keys.len() } else { self.awaited_keys() };
+        let locked = std::cell::Cell::new(None);
+        let run = &mut |view: &View<'_>| {
+            locked.set(view.first_locked_across(keys, from)?);
+            bounded(view, bounds, |view| run(view, args))
+        };
+        let pattern = sought(command, args).filter(|it| !engine.tables().spans_partitions(literal_prefix(it)));
+        engine.list_only(pattern);
+        let outcome = self.caller.read_by_dials(engine, (keys, dials), &complete, &mut counted(&mut self.lookups, run));
+        engine.list_only(None);
+        let locked = locked.get().filter(|_| outcome != Err(Error::Later));
+        locked.map_or(outcome, |at| Err(self.await_key(engine, keys, at)))
     }
 
     /// Counts what a write has looked up, and publishes its messages if it was kept.

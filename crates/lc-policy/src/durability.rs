@@ -13,6 +13,9 @@ use crate::consensus::is_enough;
 use crate::text::Words;
 use crate::{Ack, Dial, Error, Failback, Failover, Home, Placement, Policy, PolicyChange, Read, Topology, Writers};
 
+/// A write that times out has an unknown outcome, which job queues handle badly. So it outlasts a slow moment of a peer.
+const PRIMARY_ACK_TIMEOUT_MS: u64 = 10_000;
+
 /// The `durability` dial. As text: `manual`, `auto`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Durability {
@@ -53,7 +56,9 @@ impl Policy {
     #[must_use]
     pub fn with_primary(&self, home: Home) -> Policy {
         let read = if self.read == Read::default() { Read::Strong } else { self.read };
-        Policy { writers: Writers::Home(home), read, failback: Failback::Auto, ..self.clone() }
+        let is_chosen = self.ack_timeout_ms != Policy::default().ack_timeout_ms;
+        let ack_timeout_ms = if is_chosen { self.ack_timeout_ms } else { PRIMARY_ACK_TIMEOUT_MS };
+        Policy { writers: Writers::Home(home), read, ack_timeout_ms, failback: Failback::Auto, ..self.clone() }
     }
 
     /// The same table without the `ack` and the strong reads that it got by following its cluster.

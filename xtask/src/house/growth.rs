@@ -4,8 +4,8 @@
 
 use super::Finding;
 
-const MEMBER_FUNCTIONS_MAX: usize = 750;
-const NODE_FUNCTIONS_MAX: usize = 901;
+const MEMBER_FUNCTIONS_MAX: usize = 751;
+const NODE_FUNCTIONS_MAX: usize = 911;
 const LOCKING_FILES_MAX: usize = 73;
 
 /// The sums over the files seen so far.

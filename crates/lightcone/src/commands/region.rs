@@ -43,13 +43,8 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
             let remote =
                 remote.then_some(lc_api::bundles::NewRemote { delay_ms: *delay, absence_max_ms: *absence_max });
             let body = invite(&endpoint, region, *expires_s, remote).await?;
-            let advice = match remote {
-                Some(_) => remote_tables::advice(&endpoint, region).await,
-                None => advice(&endpoint, region).await,
-            };
-            let answer = body.json()?;
-            let text = invitation(&answer, region, &options.endpoint)?;
-            (body, text + &advice + &overlap_lost(&answer["overlap_lost"], region))
+            let text = invited(&endpoint, &body.json()?, (region, remote.is_some()), &options.endpoint).await?;
+            (body, text)
         }
         RegionAction::Drain { region, timeout, no_wait } => {
             drain::run(&endpoint, region, (!no_wait).then_some(*timeout)).await?
@@ -81,13 +76,11 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         RegionAction::ReinitializeNode { node } => {
             let body = endpoint.ask("POST", &format!("/v1/nodes/{node}/renewals"), None, NEXT_STEPS).await?;
             let incarnation = shown(&body.json()?["incarnation"]);
-            (
-                body,
-                format!(
-                    "node {node} is reinitialized as incarnation {incarnation}; start it on the data directory \
+            let text = format!(
+                "node {node} is reinitialized as incarnation {incarnation}; start it on the data directory \
                      that it should use. If it alone stored a restricted table, restore its newest backup there first\n"
-                ),
-            )
+            );
+            (body, text)
         }
         RegionAction::Remove { region, anew_in, without_majority: true, cluster } => {
             lose(&endpoint, &Lost { region, node: None, anew_in: anew_in.as_deref() }, cluster.as_deref()).await?
@@ -101,6 +94,17 @@ async fn said(options: RegionOptions, bold: bool) -> Result<String, Error> {
         }
     };
     Ok(if options.endpoint.json { format!("{}\n", body.text) } else { body.in_cluster(text) })
+}
+
+/// The command that uses an invitation, and what the operator should know before running it.
+async fn invited(
+    endpoint: &NodeEndpoint,
+    answer: &Value,
+    (region, is_remote): (&str, bool),
+    options: &EndpointOptions,
+) -> Result<String, Error> {
+    let advice = if is_remote { remote_tables::advice(endpoint, region).await } else { advice(endpoint, region).await };
+    Ok(invitation(answer, region, options)? + &advice + &overlap_lost(&answer["overlap_lost"], region))
 }
 
 async fn continue_alone(endpoint: &NodeEndpoint) -> Result<(Body, String), Error> {

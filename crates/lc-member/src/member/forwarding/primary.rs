@@ -24,6 +24,7 @@ use super::routes::Route;
 use super::transactions::across::{owns, serving};
 use super::unstored_replies::UnstoredReplies;
 use crate::member::commit::dependency_on_locks;
+use crate::member::commit::touched::Touched;
 use crate::member::slices::batches::Received;
 use crate::member::{Member, Settled, Ticket};
 use crate::unsynced::key_hash;
@@ -631,17 +632,22 @@ impl Member {
                     (self.mark_of_request(request, origin.id), write.stored_reply(&self.tables, &reply));
                 self.exchange.forwarding.primary.keep_unstored(origin, request.after, mark, stored);
             }
-            // The connection's next read must not be older than the rows behind this reply.
-            let entry = match write.step() {
-                Some(step) => serving::last_entries(self, step),
-                None if write.is_barrier() => self.replicator.applied().clone(),
-                None if write.is_read() => VersionVector::new(),
-                None => self.last_writes_of(&touched),
-            };
+            let entry = self.entries_behind_reply(write, &touched);
             return Ok(Some(Executed { entry, wait, ticket, lookups, ..Executed::without_write(reply) }));
         }
         self.failover.count_forwarded_write(&self.settings, &self.tables, origin.route.node, &origin.label);
         Ok(Some(Executed { reply, entry: only(dot), wait, ticket, held_by: 1, lookups }))
+    }
+
+    /// For a request that has written nothing: the entries that its sender must apply before it replies, so that the
+    /// connection's next read is not older than the rows behind this reply.
+    fn entries_behind_reply(&self, write: &ForwardedWrite, touched: &Touched) -> VersionVector {
+        match write.step() {
+            Some(step) => serving::last_entries(self, step),
+            None if write.is_barrier() => self.replicator.applied().clone(),
+            None if write.is_read() => VersionVector::new(),
+            None => self.last_writes_of(touched),
+        }
     }
 
     fn execution_of(&self, origin: &Origin, request: &WriteRequest) -> Execution {

@@ -762,6 +762,8 @@ export interface Policy {
   ack_timeout_ms: number;
   /** `off`, `lru(512MiB)` or `lfu(512MiB)`: the size above which the least used keys are evicted. */
   cache?: string;
+  /** `auto` or `manual`: whether the table has a home, and the strongest `ack` and `failover` that its placement allows, as the cluster grows and shrinks. Auto for new tables; absent means manual. */
+  durability?: string;
   /** `manual` or `auto`: whether the table returns to its home by itself after a failover. */
   failback?: string;
   /** `manual`, `auto` or `auto(eu-north, us-east)`: whether the table fails over automatically when its home region fails. */
@@ -912,7 +914,7 @@ export interface RegionNode {
   node_id: number;
   /** Whether it ever started. Nodes of early releases do not say. */
   started: boolean | null;
-  /** `active` or `left`. */
+  /** `active`; `joining` until it has the data; `behind` while it may lack commits; or `left`. */
   state: string;
   /** Its zone; null while it is not known. */
   zone: string | null;
@@ -1320,6 +1322,8 @@ export interface Table {
   ended_temporary_primaries?: TemporaryPrimary[];
   /** The guarantees and costs of the dials. */
   explanation: Explanation;
+  /** The guarantees of a single Redis that the table gives up by this request. */
+  gives_up?: string[];
   /** Regions that will delete their copy once the arriving regions have the records. */
   leaving: string[];
   /** Measurements of this node. */

@@ -24,7 +24,7 @@ fn body(schema: &str) -> Value {
         "NewInvitation" => json!({ "region": "kyiv" }),
         "Loss" => json!({ "cluster": "shop" }),
         "SigningRequest" => json!({ "csr": newcomer(&Value::Null)["csr"] }),
-        "NewBackup" => json!({}),
+        "NewBackup" => json!({ "allow_stale": true }),
         "NewExport" => json!({ "region": "mars" }),
         "Units" | "Reservation" => json!({ "units": 2 }),
         "WriteOff" => json!({ "retired": true }),
@@ -118,7 +118,8 @@ impl Made {
         let mut made =
             Made { invitation: text(&invitation["id"]), token: invitation["token"].clone(), ..Made::default() };
         if path.contains("{backup}") {
-            made.backup = text(&operated.node.begin_backup(&Value::Null).await.expect("begun")["id"]);
+            made.backup =
+                text(&operated.node.begin_backup(&json!({ "allow_stale": true })).await.expect("begun")["id"]);
             operated.node.end_backup(&made.backup).await.expect("fixed");
         }
         made
@@ -131,7 +132,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "POST /v1/sessions/wait" => "bad_token",
         "POST /v1/conflicts/{id}/restore" => "not_found",
         "POST /v1/stranded-writes/{table}/{id}/replay" | "DELETE /v1/stranded-writes/{table}/{id}" => "not_found",
-        "POST /v1/regions/{region}/loss" => "conflict",
+        "POST /v1/regions/{region}/loss" | "POST /v1/continue-alone" => "conflict",
         "POST /v1/tables/{table}/take-over" => "invalid_request",
         "GET /v1/erasures/{erasure}" | "POST /v1/reports/{report}/refresh" => "not_found",
         "GET /v1/reports/{report}" | "DELETE /v1/reports/{report}" => "not_found",

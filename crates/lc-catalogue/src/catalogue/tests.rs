@@ -148,8 +148,8 @@ fn bytes_are_applied_and_answered() {
     let bytes = encode_command(&command(20, create("carts", &[])));
     let answer = decode_answer(&catalogue.apply_bytes(&bytes)).expect("an answer").expect("accepted");
     assert_eq!((answer.version, answer.changed), (2, true));
-    let refused = decode_answer(&catalogue.apply_bytes(b"\x10{}")).expect("an answer").expect_err("of a later release");
-    assert!(matches!(refused, Refused::Newer { version: 16, .. }), "{refused:?}");
+    let refused = decode_answer(&catalogue.apply_bytes(b"\x11{}")).expect("an answer").expect_err("of a later release");
+    assert!(matches!(refused, Refused::Newer { version: 17, .. }), "{refused:?}");
     assert_eq!(catalogue.version(), 2);
 }
 
@@ -180,7 +180,7 @@ fn a_snapshot_that_no_catalogue_gave_is_refused() {
         assert!(matches!(refused, Refused::Malformed { .. }), "{refused:?}");
     }
     let mut later = catalogue.snapshot();
-    later[0] = 15;
+    later[0] = 17;
     assert!(matches!(Catalogue::restore(&later), Err(Refused::Newer { .. })));
 }
 

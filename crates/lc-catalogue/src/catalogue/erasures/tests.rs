@@ -216,7 +216,8 @@ fn a_narrowing_begins_a_purge_that_later_ones_join() {
 
 #[test]
 fn a_database_is_purged_after_a_move_into_a_restricted_partition_and_after_erase() {
-    let (mut catalogue, policy) = (upgraded(), Box::new(policy(&[("writers", "home(oslo)"), ("ack", "majority")])));
+    let mut catalogue = upgraded();
+    let policy = Box::new(policy(&[("writers", "home(oslo)"), ("ack", "majority"), ("read", "strong")]));
     let change = |catalogue: &mut Catalogue, change| {
         apply(catalogue, 40, Change::Database { name: "shop".to_owned(), oid: 1, change }).expect("accepted");
     };

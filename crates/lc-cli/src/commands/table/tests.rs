@@ -140,7 +140,9 @@ async fn a_narrower_placement_says_who_removes_copies() {
     );
     let text = ask(&endpoint, &words).await.expect("changed");
     assert!(
-        text.contains("\n\nthese regions remove their copies: us-east\nthe old values stay in their files"),
+        text.contains(
+            "\n\nthese regions remove their copies: us-east\na purge removes the old values from their files"
+        ),
         "{text}"
     );
     let error = ask(&endpoint, &["alter", "carts", "--placement", "everywhere"]).await.expect_err("elsewhere");

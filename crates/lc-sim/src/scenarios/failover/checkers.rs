@@ -46,7 +46,9 @@ impl FailoverScenario {
         let of_client = |op: &&Op| op.key().is_some_and(|key| KeyClass::of(key).is_client_data());
         let op = entry.ops.iter().find(of_client)?;
         let key = op.key()?;
-        let id = entry.ops.iter().filter_map(|op| op.key()).find_map(|key| id_of_mark(key));
+        // Stored replies and the names of keyspace events have marks too, but no client has chosen their ids.
+        let records = entry.ops.iter().filter(|op| !matches!(op, Op::Answered { .. }));
+        let id = records.filter_map(|op| op.key()).find_map(|key| id_of_mark(key));
         let member = match op {
             Op::Put { at, value, .. } if at.kind == Kind::List => {
                 (pushed_at(&at.field, entry.hlc) == Some(End::Right)).then_some(value.as_ref())

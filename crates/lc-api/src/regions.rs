@@ -88,6 +88,8 @@ pub struct Renewed {
 #[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContinuedAlone {
+    /// The cluster's name.
+    pub cluster: String,
     /// The ids of the unreachable nodes, which count again once they have caught up.
     pub left_behind: Vec<u16>,
     /// The tables whose primary is still one of these nodes.

@@ -132,7 +132,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "POST /v1/sessions/wait" => "bad_token",
         "POST /v1/conflicts/{id}/restore" => "not_found",
         "POST /v1/stranded-writes/{table}/{id}/replay" | "DELETE /v1/stranded-writes/{table}/{id}" => "not_found",
-        "POST /v1/regions/{region}/loss" | "POST /v1/continue-alone" => "conflict",
+        "POST /v1/regions/{region}/loss" => "conflict",
         "POST /v1/tables/{table}/take-over" => "invalid_request",
         "GET /v1/erasures/{erasure}" | "POST /v1/reports/{report}/refresh" => "not_found",
         "GET /v1/reports/{report}" | "DELETE /v1/reports/{report}" => "not_found",

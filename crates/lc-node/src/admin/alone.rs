@@ -124,7 +124,11 @@ impl Node {
             let is_due = stuck().any(|table| table.policy.ack == Ack::InSync && table.is_held_in(&self.config.region));
             if !is_due || self.now() >= until {
                 let without_primary = stuck().map(|table| table.name.clone()).collect();
-                return Ok(ContinuedAlone { left_behind: nodes.into_iter().collect(), without_primary });
+                return Ok(ContinuedAlone {
+                    cluster: self.config.cluster.clone(),
+                    left_behind: nodes.into_iter().collect(),
+                    without_primary,
+                });
             }
             tokio::time::sleep(PAUSE).await;
         }

@@ -109,7 +109,7 @@ async fn invited(
 
 async fn continue_alone(endpoint: &NodeEndpoint) -> Result<(Body, String), Error> {
     let body = endpoint.ask("POST", "/v1/continue-alone", None, &[]).await?;
-    let ContinuedAlone { left_behind, without_primary } = body.parse()?;
+    let ContinuedAlone { left_behind, without_primary, .. } = body.parse()?;
     let nodes = left_behind.iter().map(|node| format!("node {node}")).collect::<Vec<_>>().join(", ");
     let mut text = format!("writes continue without {nodes}; a node that returns counts again once it has caught up\n");
     if !without_primary.is_empty() {

@@ -30,7 +30,7 @@ fn body(schema: &str) -> Value {
         "WriteOff" => json!({ "retired": true }),
         "RateLimit" => json!({ "limit": 10, "window_ms": 1000 }),
         "NewErasure" => json!({ "keys": ["users:42"] }),
-        "NewAggregateReport" => json!({ "tables": ["users"] }),
+        "NewAggregateReport" => json!({ "tables": ["users"], "one_record_per_person": true }),
         "NewSplit" => json!({ "dry_run": true }),
         "NewShardOperation" => json!({ "kind": "add" }),
         "GrowthSettings" => json!({ "balance": "manual" }),

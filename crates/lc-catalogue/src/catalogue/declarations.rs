@@ -194,14 +194,16 @@ impl Catalogue {
         note: &str,
     ) -> Result<(), Refused> {
         names::check_text("note", note, limits::NOTE_BYTES_MAX)?;
-        if placed.is_some() {
-            self.check_capacity(name, self.next_version(command, name, placed.clone(), note).bytes())?;
+        let version = self.next_version(command, name, placed, note);
+        if version.policy.is_some() {
+            self.check_capacity(name, version.bytes())?;
         }
-        self.push_version(command, name, placed, note);
+        self.push_version(name, version);
         Ok(())
     }
 
-    fn next_version(&self, command: &Command, name: &str, placed: Option<Placed>, note: &str) -> Version {
+    /// The version that `command` gives a table. Without `placed`, it drops the table.
+    pub(super) fn next_version(&self, command: &Command, name: &str, placed: Option<Placed>, note: &str) -> Version {
         let catalogue_version = self.version + 1;
         let before = self.history(name);
         // Only a restore drops a table that is not placed like its enclosing table yet.
@@ -222,8 +224,7 @@ impl Catalogue {
     }
 
     /// Like [`Catalogue::record`], for a change that the catalogue makes by itself, and that no limit may refuse.
-    pub(super) fn push_version(&mut self, command: &Command, name: &str, placed: Option<Placed>, note: &str) {
-        let version = self.next_version(command, name, placed, note);
+    pub(super) fn push_version(&mut self, name: &str, version: Version) {
         let has_tags = |policy: Option<&Policy>| policy.is_some_and(|policy| policy.hash_tags);
         let gains_tags =
             has_tags(version.policy.as_ref()) && !has_tags(self.history(name).and_then(TableHistory::policy));

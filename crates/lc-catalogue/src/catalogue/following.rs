@@ -130,7 +130,7 @@ impl Catalogue {
             Some((table.name().to_owned(), Placed { policy, target: table.target().cloned() }))
         });
         for (table, placed) in changed.collect::<Vec<_>>() {
-            self.push_version(command, &table, Some(placed), note);
+            self.push_version(&table, self.next_version(command, &table, Some(placed), note));
         }
     }
 }

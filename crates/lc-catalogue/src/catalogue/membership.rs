@@ -65,7 +65,8 @@ impl Catalogue {
         let keys = founding.unwrap_or_default().keys;
         begun.cluster = Some(Cluster { name: name.to_owned(), id, founded_ms: command.at_ms, session_keys, keys });
         let default = Placed { policy: begun.first_default(founding), target: None };
-        begun.push_version(command, DEFAULT_TABLE, Some(default), "the cluster's beginning");
+        let version = begun.next_version(command, DEFAULT_TABLE, Some(default), "the cluster's beginning");
+        begun.push_version(DEFAULT_TABLE, version);
         *self = begun;
         Ok(Done::changed(Outcome::Founded { cluster_id: id }))
     }

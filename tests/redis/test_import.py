@@ -185,7 +185,7 @@ def test_keys_are_deleted_only_on_request(start_redis: Start, target: int, stack
     source, state = start_redis(), ("--state", tmp_path / "state")
     client(source).mset({"a": 1, "b": 2})
     client(target).set("own", 1)
-    following = Following(stack, source, target, *state)
+    following = Following(stack, source, target, *state, "--keep-extra")
     assert following.wait_ready()["counts"]["extra"] == 1
     client(source).execute_command("FLUSHALL")
     assert "FLUSHALL" in following.result(1)["errors"][0]
@@ -197,6 +197,19 @@ def test_keys_are_deleted_only_on_request(start_redis: Start, target: int, stack
     following.wait_ready(snapshots=2)
     following.cut_over()
     assert sorted(client(target).keys()) == [b"c", b"own"]
+
+
+@pytest.mark.parametrize("method", [(), ("--scan",)])
+def test_a_key_that_was_deleted_after_a_rehearsal_fails_the_import(start_redis: Start, target: int, method: tuple):
+    source = start_redis()
+    client(source).mset({"kept": 1, "revoked session": 2})
+    command = ("import", "--from", url(source), "--to", url(target), *method)
+    transfer(*command)
+    client(source).delete("revoked session")
+    assert "--delete-extra" in failures(transfer(*command, status=1))["revoked session"]
+    assert transfer(*command, "--keep-extra")["counts"]["extra"] == 1
+    transfer(*command, "--delete-extra")
+    assert_same(contents(source), contents(target))
 
 
 def test_verification_repairs_a_changed_key(start_redis: Start, target: int, tmp_path: Path):

@@ -51,9 +51,10 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
     }
     let transfer = &options.transfer;
     let source = options.has_running_source().then(|| transfer.origin(&options.from)).transpose()?;
-    if source.is_none() && (options.follow || options.scan || options.delete_extra || options.state.is_some()) {
+    let names_extra = options.delete_extra || options.keep_extra;
+    if source.is_none() && (options.follow || options.scan || names_extra || options.state.is_some()) {
         return Err(Error::Usage(
-            "--scan, --follow, --state and --delete-extra need a running source, not a file".to_owned(),
+            "--scan, --follow, --state, --delete-extra and --keep-extra need a running source, not a file".to_owned(),
         ));
     }
     let (mut target, report) =
@@ -110,7 +111,7 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
 
 /// What the sessions with one master have achieved.
 struct Progress {
-    /// Whether an earlier attempt may have imported keys that the source has deleted since.
+    /// Whether an earlier attempt is known, which may have imported keys that the source has deleted since.
     is_repeated: bool,
     is_verified: bool,
     /// Whether the latest session got as far as the stream.
@@ -135,6 +136,20 @@ impl Import {
             database => is_alias(database, &key.name)
                 .then_some("Lightcone reserves this name for another database's key, or for functions; rename it"),
         }
+    }
+
+    /// Why a key that only Lightcone has is a failure, if it is one. `is_repeated` is true after a known earlier attempt.
+    pub(super) fn problem_of_extra(&self, is_repeated: bool) -> Option<String> {
+        let cause = match (is_repeated, self.options.keep_extra) {
+            (true, _) => {
+                "the source lacks it, and may have deleted it after an earlier attempt; repeat with --delete-extra"
+            }
+            (false, false) => {
+                "the source lacks it; repeat with --delete-extra, or with --keep-extra if no earlier import wrote it"
+            }
+            (false, true) => return None,
+        };
+        Some(cause.to_owned())
     }
 
     /// A scan of the databases of Lightcone into which a master is imported.
@@ -194,13 +209,6 @@ impl Import {
         let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
         self.as_attempt(async { try_join_all(each).await.map(drop) }).await?;
         self.report.counts().source_is_active = false;
-        let extra = self.report.counts().extra;
-        if extra > 0 && self.options.state.is_none() {
-            self.report.warn(format!(
-                "{extra} keys exist only in Lightcone; without --state it is unknown whether an earlier attempt \
-                 imported them before the source deleted them. If so, repeat with --delete-extra"
-            ));
-        }
         if masters.len() > 1 && layout(&masters) != layout(&Redis::masters(server).await?) {
             return Err(fatal("the cluster's masters or slots have changed; repeat the import with --delete-extra"));
         }

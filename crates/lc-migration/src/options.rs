@@ -51,6 +51,9 @@ pub struct ImportOptions {
     /// PostgreSQL: replace the rows that the target's tables have, unless the import can resume.
     #[arg(long)]
     pub delete_extra: bool,
+    /// Keep the keys that Lightcone has and a running source lacks. Otherwise each of them is a failure.
+    #[arg(long, conflicts_with = "delete_extra")]
+    pub keep_extra: bool,
     /// Do not wait for an earlier import through these nodes (comma-separated ids, in every shard). Safe only if that
     /// import had other keys, or all its writes have arrived.
     #[arg(long, value_name = "IDS", value_delimiter = ',')]
@@ -134,6 +137,7 @@ impl ImportOptions {
         first_set([
             ("--scan", self.scan),
             ("--database", !self.databases.is_empty()),
+            ("--keep-extra", self.keep_extra),
             ("--state", self.state.is_some()),
             ("--ignore-nodes", !self.ignore_nodes.is_empty()),
             ("--spool", self.spool.is_some()),

@@ -22,7 +22,6 @@ use super::connection::Connection;
 use super::import::Import;
 use super::report::Phase;
 use super::source::Redis;
-use super::verification::EXTRA;
 use super::{BATCH_BYTES, BATCH_LENGTH, CONNECTIONS, Key, fatal, spool};
 
 struct Scanner<'a> {
@@ -165,7 +164,8 @@ impl Scanner<'_> {
         }
         self.round(keys, work).await?;
         self.copy_libraries().await?;
-        if work == Work::Compare || self.is_repeated { self.find_extra().await } else { Ok(()) }
+        // The operator of a following import must learn of extra keys before stopping the source's writes.
+        if work == Work::Compare || import.options.follow { self.find_extra().await } else { Ok(()) }
     }
 
     /// Copies the keys that are waiting now.
@@ -268,7 +268,7 @@ impl Scanner<'_> {
         };
         self.extra += others.len() as u64;
         report.counts().extra += others.len() as u64;
-        others.iter().try_for_each(|key| report.record(key, self.is_repeated.then(|| EXTRA.to_owned())))?;
+        others.iter().try_for_each(|key| report.record(key, self.import.problem_of_extra(self.is_repeated)))?;
         if let Some(why) = reset {
             let cause = format!("{why}, and lacks the key now; to delete it, repeat with --delete-extra");
             return deleted.iter().try_for_each(|key| report.record(key, Some(cause.clone())));

@@ -27,8 +27,7 @@ pub(super) fn difference(original: Lookup, copy: Lookup, has_exact_expiry: bool,
 }
 
 impl Follower<'_> {
-    /// Compares every key, and finds those that only Lightcone has. With `is_repeated` these are failures, because an
-    /// earlier attempt may have imported them before the source deleted them.
+    /// Compares every key, and finds those that only Lightcone has. `is_repeated` is true after a known earlier attempt.
     pub(super) async fn verify(&mut self, is_repeated: bool) -> io::Result<()> {
         self.catch_up().await?;
         self.scan_target(is_repeated).await?;
@@ -58,7 +57,7 @@ impl Follower<'_> {
                     self.diverged.pending.insert(key);
                 } else {
                     self.import.report.counts().extra += 1;
-                    self.import.report.record(&key, is_repeated.then(|| EXTRA.to_owned()))?;
+                    self.import.report.record(&key, self.import.problem_of_extra(is_repeated))?;
                 }
             }
             self.copy_pending().await?;
@@ -141,5 +140,3 @@ impl Follower<'_> {
 
 /// A key that is copied again at every attempt needs no comparison.
 const ATTEMPTS_MAX: usize = 4;
-pub(super) const EXTRA: &str =
-    "the source lacks it, and may have deleted it after an earlier attempt; repeat with --delete-extra";

@@ -83,6 +83,18 @@ def test_a_backup_needs_its_region_key_and_detects_changes(new_node: Callable[..
     assert target.redis().keys() == ["kept:1"] and files_with_canaries(tmp_path) == []
 
 
+def test_a_later_backup_that_cannot_be_read_stops_a_restore(new_node: Callable[..., Node], tmp_path: Path) -> None:
+    node, target, backups = new_node(), new_node(), tmp_path / "backups"
+    node.start()
+    for _ in range(3):
+        backup(node, backups)
+    for number in ("0001", "0003"):
+        (backups / number / "manifest.json").write_text("{")
+    error = restore_error(target, backups / "0002")
+    assert "0003" in error and "0001" not in error and "--ignore-unreadable" in error
+    must("restore", "--config", target.config, "--from", backups / "0002", "--ignore-unreadable")
+
+
 def test_an_archive_is_encrypted_across_a_restart_and_a_rotation(new_node: Callable[..., Node], tmp_path: Path) -> None:
     node, target, archive, key = (new_node(), new_node(), tmp_path / "archive", KeyFile(tmp_path / "region.key"))
     archive.mkdir()

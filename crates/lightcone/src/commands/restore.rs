@@ -98,7 +98,9 @@ async fn restore_backups(from: &Path, options: &RestoreOptions) -> Result<(), Er
     super::backup::shards::check_target(&last.manifest, &node)?;
     let source = Source { region: last.manifest.region.clone(), location: last.manifest.region.clone() };
     let (erasures, access) = (list::read(&last.dir.join(".."))?, users::read(last, keys[keys.len() - 1].as_ref())?);
-    let latest = latest::of_backups(last, &access, (options.keys.as_deref(), &providers)).await?;
+    let mut unreadable = Vec::new();
+    let latest = latest::of_backups(last, &access, (options.keys.as_deref(), &providers), &mut unreadable).await?;
+    latest::check_readable(unreadable, options)?;
     if super::backup::shards::lacks_other_shards(last) {
         let why = "not all shards have a backup of this run, so transactions across shards can be divided";
         note_division(&[why.to_owned()], may_divide(&node, options))?;
@@ -148,6 +150,10 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
         (wanted.shard, wanted.timeline) = (shard.clone(), Some(timeline.as_str()));
     }
     let plan = Selection::make(store.clone(), &timelines, &wanted, cut).await?;
+    // A spare follows a plan, and gets its users from the node that has made it.
+    if part.plan.is_none() || part.first.is_some() {
+        latest::check_readable(plan.unreadable.clone(), options)?;
+    }
     let shard = restored_shard(&node, &wanted.shard, plan.shard.as_ref())?;
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = plan.source();

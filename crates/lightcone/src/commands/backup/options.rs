@@ -116,6 +116,11 @@ pub struct RestoreOptions {
     #[arg(long)]
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub allow_partial_transactions: bool,
+    /// Restore even if a later backup, or another region's archive, cannot be read. Rights that were revoked there
+    /// come back, and its later restrictions are lost.
+    #[arg(long)]
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub ignore_unreadable: bool,
     /// A list from `lightcone erase export`, whose keys are left out. The list beside the backups or in the archive is
     /// always used. Can be repeated. Every restored node must get the same lists.
     #[arg(long, value_name = "FILE")]

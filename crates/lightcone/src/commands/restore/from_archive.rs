@@ -34,6 +34,8 @@ pub struct Selection {
     pub late_definitions_ms: Option<u64>,
     /// The latest tables and users.
     pub latest: Latest,
+    /// The archives that may have later ones, but cannot be read.
+    pub unreadable: latest::Unreadable,
     /// The region in which the archive is stored.
     location: String,
 }
@@ -49,7 +51,8 @@ impl Selection {
         let choice = choose(&store, timelines, wanted).await?;
         let found = &choice.found;
         let time_ms = wanted.before_ms.unwrap_or(found.last.until_ms);
-        let of_shard = latest::of_shard(&store, timelines, &choice).await?;
+        let mut unreadable = Vec::new();
+        let of_shard = latest::of_shard(&store, timelines, &choice, &mut unreadable).await?;
         let discards = of_shard.as_ref().map(|latest| latest.discards.clone()).unwrap_or_default();
         let snapshot = snapshot_for(&store, found, time_ms, &discards, cut).await?;
         let segments = found.timeline.segments(&store, snapshot.0.first_segment).await?;
@@ -62,7 +65,8 @@ impl Selection {
         let (mut definitions, _) =
             store.read::<Definitions>(&found.timeline.tables_key(header.catalogue_version)).await?;
         let of_shard = of_shard.unwrap_or_else(|| definitions.clone());
-        let latest = latest::of_archive(&store, timelines, &choice, of_shard, wanted.before_ms.is_some()).await;
+        let latest =
+            latest::of_archive(&store, timelines, &choice, of_shard, wanted.before_ms.is_some(), &mut unreadable).await;
         let late_ms = Some(segments[at_time].until_ms).filter(|until_ms| *until_ms > time_ms + UPLOAD_DELAY_MS_MAX);
         let (mut late_definitions_ms, mut at_start) = (None, None);
         // The replay reports a segment that cannot be read.
@@ -88,6 +92,7 @@ impl Selection {
             definitions: Definitions { discards, ..definitions },
             late_definitions_ms,
             latest,
+            unreadable,
             location: header.continuity.location,
         })
     }

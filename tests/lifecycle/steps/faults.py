@@ -53,6 +53,26 @@ def kill(run: Run) -> None:
     write_through_another_shard(run, node)
 
 
+@step(when=lambda run: len(run.cluster.nodes) == 2 and len(run.cluster.shards) == 1, weight=4)
+def continue_alone(run: Run) -> None:
+    """Either of two nodes crashes. The other has every commit, and takes writes again after the operator's command."""
+    lost = break_node(run, run.cluster.nodes, "killed")
+    (survivor,) = peers(run, lost)
+    run.until("both nodes are copies", lambda: uncounted_nodes(survivor))
+    lost.kill()
+    run.faults.callback(lost.start)
+    survivor.cli("region", "continue-alone")
+    if run.model.tables["default"].follows:
+        key = f"alone:{next(run.numbers)}"
+        run.execute(survivor, ("SET", key, survivor.name))
+        run.faults.callback(run.model.records.__setitem__, key, Record(("GET", key), survivor.name))
+
+
+def uncounted_nodes(asked: Server) -> list[dict]:
+    nodes = [node for region in asked.get("/v1/regions")["regions"] for node in region["nodes"]]
+    return [node for node in nodes if node["state"] in ("joining", "behind")]
+
+
 def write_through_another_shard(run: Run, lost: Server) -> None:
     """The region still serves the shard of a lost node, as long as the shard has its majority."""
     entrances = [node for node in run.cluster.select(lost.region) if node.shard != lost.shard]

@@ -185,7 +185,7 @@ def test_keys_are_deleted_only_on_request(start_redis: Start, target: int, stack
     source, state = start_redis(), ("--state", tmp_path / "state")
     client(source).mset({"a": 1, "b": 2})
     client(target).set("own", 1)
-    following = Following(stack, source, target, *state, "--keep-extra")
+    following = Following(stack, source, target, *state)
     assert following.wait_ready()["counts"]["extra"] == 1
     client(source).execute_command("FLUSHALL")
     assert "FLUSHALL" in following.result(1)["errors"][0]

@@ -61,7 +61,7 @@ def test_a_user_without_psync_imports_under_writes(
 def test_the_cut_over_finds_what_no_notification_has_named(start_redis: Start, target: int, stack: ExitStack):
     source = start_redis(*HOSTED)
     client(source).mset({"changed": 1, "deleted": 1, "expiring": 1, "overwritten": 1})
-    following = Following(stack, source, target, "--keep-extra")
+    following = Following(stack, source, target)
     following.wait_ready()
     client(target).mset({"of another client": 1, "overwritten": 2})
     silent = client(source).pipeline().config_set("notify-keyspace-events", "")

@@ -30,6 +30,8 @@ pub(super) struct Import {
     pub expiries: Mutex<Expiries>,
     pub cut_over: Mutex<CutOver>,
     is_cutting_over: AtomicBool,
+    /// Whether Lightcone had some of the source's keys at the start, as it has after a rehearsal.
+    has_earlier_copies: AtomicBool,
     /// Whether some table of Lightcone has no primary, so that writes through different nodes are merged.
     pub has_active_active_table: AtomicBool,
 }
@@ -71,6 +73,7 @@ pub(super) async fn run(options: ImportOptions, process: Process) -> Result<(), 
         expiries: Mutex::default(),
         cut_over: Mutex::default(),
         is_cutting_over: AtomicBool::new(false),
+        has_earlier_copies: AtomicBool::new(false),
         has_active_active_table: AtomicBool::new(false),
     };
     let stop = (process.stop_signal)()?;
@@ -140,14 +143,14 @@ impl Import {
 
     /// Why a key that only Lightcone has is a failure, if it is one. `is_repeated` is true after a known earlier attempt.
     pub(super) fn problem_of_extra(&self, is_repeated: bool) -> Option<String> {
-        let cause = match (is_repeated, self.options.keep_extra) {
+        let cause = match (is_repeated, self.has_earlier_copies.load(Ordering::Relaxed) && !self.options.keep_extra) {
             (true, _) => {
                 "the source lacks it, and may have deleted it after an earlier attempt; repeat with --delete-extra"
             }
-            (false, false) => {
+            (false, true) => {
                 "the source lacks it; repeat with --delete-extra, or with --keep-extra if no earlier import wrote it"
             }
-            (false, true) => return None,
+            (false, false) => return None,
         };
         Some(cause.to_owned())
     }
@@ -204,6 +207,7 @@ impl Import {
         {
             return Err(server.failure(&format_args!("--database {highest}: {error}; nothing was imported")));
         }
+        self.look_for_earlier_copies(&mut masters).await?;
         self.report.counts().sources = vec![SourceState::default(); masters.len()];
         self.cut_over.lock().set_source_count(masters.len());
         let each = masters.iter_mut().enumerate().map(|(number, master)| self.copy_master(number, master, is_repeated));
@@ -235,6 +239,20 @@ impl Import {
             }
             retries.after(&server, error).await?;
         }
+    }
+
+    async fn look_for_earlier_copies(&self, masters: &mut [Redis]) -> io::Result<()> {
+        for master in masters {
+            let (mut node, mut scan) = (Connection::to(&self.target), self.scan_of_target(master).await?);
+            while let Some(mut keys) = node.scan(&mut scan).await? {
+                keys.retain(|key| self.is_copy_of(master, key));
+                if !master.connection.partition_existing(keys).await?.0.is_empty() {
+                    self.has_earlier_copies.store(true, Ordering::Relaxed);
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Lightcone may have a key that the source creates only later. That write must not be applied to the old value.

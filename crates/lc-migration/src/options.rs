@@ -51,7 +51,7 @@ pub struct ImportOptions {
     /// PostgreSQL: replace the rows that the target's tables have, unless the import can resume.
     #[arg(long)]
     pub delete_extra: bool,
-    /// Keep the keys that Lightcone has and a running source lacks. Otherwise each of them is a failure.
+    /// Keep the keys that a running source lacks, even if Lightcone seems to have an earlier import of it.
     #[arg(long, conflicts_with = "delete_extra")]
     pub keep_extra: bool,
     /// Do not wait for an earlier import through these nodes (comma-separated ids, in every shard). Safe only if that

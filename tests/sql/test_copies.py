@@ -231,3 +231,12 @@ def test_one_of_two_regions_of_two_nodes_continues_alone(start_cluster):
     cluster.fault("start", US)
     wait_until(lambda: "behind" not in cluster.cli("region", "list", node=EU), "all nodes count")
     assert value(at(cluster, US).connect(), "UPDATE t SET n = n + 1 RETURNING n") == 2
+
+
+def test_half_of_the_nodes_refuse_a_write_instead_of_waiting(start_cluster):
+    cluster = start_cluster(regions=[US, EU], nodes_per_region=2, options=NEARBY, keys="consistent")
+    cluster.fault("cut", US, EU)
+    wait_until(lambda: "continue-alone" in cluster.run("alarms", node=US).stdout, "the region misses the other one")
+    # A write that waits for a primary fails only after 23 s.
+    with pytest.raises(redis.ResponseError, match="not executed"):
+        cluster.redis(US, socket_timeout=15).incr("n")

@@ -461,9 +461,12 @@ impl Member {
 
     /// The error for a write whose primary needs a lease, if this node knows that no majority can grant one.
     fn lack_of_majority(&self, now: Time, write: &Write, place: &Executor) -> Option<Error> {
+        // Half of the votes keep a primary's lease, but cannot suspend a copy.
+        let lacks_copy = |key: &&[u8]| self.why_no_copy(&self.tables.of_key(key).name).is_some();
         let primary = match place {
             Executor::There(node, _) if *node != self.settings.node => Some(*node),
             Executor::Nobody if !self.failover.holds_lease() => None,
+            Executor::Nobody if write.write.routing_keys(&self.tables).iter().any(lacks_copy) => None,
             _ => return None,
         };
         if write.is_in_doubt() || !self.failover.leases.lock().has_lost_majority(now, primary) {

@@ -179,6 +179,22 @@ def test_a_copy_that_lacks_commits_never_takes_over(nodes):
     assert increment(second) == 2
 
 
+def test_only_the_node_that_has_outlived_the_other_continues_alone(nodes):
+    first, second = pair(nodes, EU)
+    first.stop(is_crash=True)
+    wait_until((second.data / "outlived").exists, "the survivor has noted the failure")
+    second.stop(is_crash=True)
+    second.start()
+    second.cli("region", "continue-alone")
+    assert increment(second) == 1
+    second.stop(is_crash=True)
+    first.start()
+    assert "may lack commits" in lightcone("region", "continue-alone", "--at", first.url).stderr
+    second.start()
+    wait_counted(first, second)
+    assert increment(first) == 2
+
+
 def test_the_only_node_with_the_data_cannot_be_removed(nodes):
     first = nodes.init(US, keys="consistent").start()
     nodes.join(first, EU)

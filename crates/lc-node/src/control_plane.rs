@@ -11,6 +11,7 @@ mod handovers;
 mod instance;
 mod level;
 mod newcomer;
+mod outlived;
 pub(crate) mod quorum_recovery;
 mod rehoming;
 pub(crate) mod relay;
@@ -366,6 +367,7 @@ pub(crate) fn follow(node: &Arc<Node>) {
     task::spawn(removed_voters::watch(node.clone()));
     task::spawn(stuck_leader::watch(node.clone()));
     task::spawn(level::raise(node.clone()));
+    task::spawn_until_stop(node, outlived::record(node.clone()));
     task::spawn_until_stop(node, crate::request::sign_in::publication::run(node.clone()));
 }
 

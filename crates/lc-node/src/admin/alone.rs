@@ -64,8 +64,13 @@ pub(super) fn discount(explanation: &mut Explanation, catalogue: &Catalogue, pol
     explanation.warnings.extend(uncounted.into_iter().map(|it| it.text));
 }
 
-/// Refuses if the reachable nodes must not continue without the `silent` ones.
-fn check_alone(catalogue: &Catalogue, me: NodeId, silent: &BTreeSet<u16>) -> Result<(), String> {
+/// Refuses if the reachable nodes must not continue without the `silent` ones. This node has seen the `outlived` ones fail.
+fn check_alone(
+    catalogue: &Catalogue,
+    me: NodeId,
+    silent: &BTreeSet<u16>,
+    outlived: &BTreeSet<u16>,
+) -> Result<(), String> {
     let (votes, is_silent) = (catalogue.votes(), |node: NodeId| silent.contains(&node.0));
     let way_out = "start the other nodes; if they are lost for good, `lightcone region remove REGION --without-majority` \
         accepts the loss";
@@ -86,6 +91,11 @@ fn check_alone(catalogue: &Catalogue, me: NodeId, silent: &BTreeSet<u16>) -> Res
     if votes.is_majority(|node| !is_silent(node)) && silent.iter().any(|node| catalogue.has_vote(NodeId(*node))) {
         return Err("the reachable nodes are a majority, so they continue by themselves".to_owned());
     }
+    if let Some(node) = silent.difference(outlived).find(|node| catalogue.has_vote(NodeId(**node))) {
+        return Err(format!(
+            "this node may lack commits: node {node} may have continued alone while this node was down; {way_out}"
+        ));
+    }
     Ok(())
 }
 
@@ -102,7 +112,8 @@ impl Node {
         let catalogue = self.control_plane.catalogue();
         let silent = catalogue.peers_of(me).filter(|peer| !self.is_linked(peer.id));
         let nodes: BTreeSet<u16> = silent.map(|peer| peer.id.0).collect();
-        check_alone(&catalogue, me, &nodes).map_err(|why| Refusal::conflict(format!("{why}; nothing was changed")))?;
+        check_alone(&catalogue, me, &nodes, &self.outlived_peers())
+            .map_err(|why| Refusal::conflict(format!("{why}; nothing was changed")))?;
         let voters = self.control_plane.status().voters;
         if is_cut_off(self) || voters.intersection(&nodes).count() * 2 >= voters.len() {
             let mut peers = self.status().peers;

@@ -380,7 +380,10 @@ impl Change {
             Change::AlterTable { alteration: Alteration::Change(change), .. } => {
                 change.durability.is_some() || change.ack == Some(Ack::InSync)
             }
-            Change::Restore(restore) => restore.tables.iter().any(|table| is_new(&table.policy)),
+            Change::Restore(restore) => {
+                restore.access.level() >= Level::SAFE_DEFAULTS
+                    || restore.tables.iter().any(|table| is_new(&table.policy))
+            }
             _ => false,
         }
     }

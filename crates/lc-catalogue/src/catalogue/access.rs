@@ -123,7 +123,6 @@ mod tests {
             assert_eq!(Vec::from_iter(catalogue.access().node_passwords.values().map(|it| it.is_replaced)), replaced);
             assert_eq!(Catalogue::restore(&catalogue.snapshot()).as_ref(), Ok(&catalogue));
         }
-        assert!(catalogue.backup_parts().access.node_passwords.is_empty());
     }
 
     #[test]

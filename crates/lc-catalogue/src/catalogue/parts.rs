@@ -9,7 +9,7 @@ use crate::{Access, Database, Erasure, Provenance, Report, SessionKeys, Setup, T
 
 /// What a backup or an archive takes from the catalogue, besides [`Catalogue::tables`].
 pub struct BackupParts {
-    /// Users, roles and the audit log's settings. The nodes' passwords belong to their configuration.
+    /// Users, roles and the audit log's settings, and the salted passwords of the nodes.
     pub access: Access,
     /// Services, DNS records, reports and databases; empty below level 14.
     pub setup: Setup,
@@ -71,7 +71,7 @@ impl Catalogue {
             versions_bytes: _,
         } = self;
         BackupParts {
-            access: Access { node_passwords: BTreeMap::new(), ..access.clone() },
+            access: access.clone(),
             setup: Setup::of(self.level(), traffic, reports, databases),
             provenance: self.provenance(),
         }

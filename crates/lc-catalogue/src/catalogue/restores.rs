@@ -218,11 +218,15 @@ impl Catalogue {
         if has_copy || edition < known || self.restored.as_ref().is_some_and(|restored| restored.has_own_access) {
             return;
         }
-        let (is_newer, Access { directory, audit, node_passwords: _ }) =
+        let (is_newer, Access { directory, audit, node_passwords }) =
             (self.restored_edition() > known, &restore.access);
         let access = self.restored_parts().access;
         if is_newer {
             *access = Access { node_passwords: std::mem::take(&mut access.node_passwords), ..Access::default() };
+        }
+        if access.node_passwords.is_empty() {
+            // Under ids that no node has, they count like those of removed nodes: until a node has a password.
+            access.node_passwords = (0..=u16::MAX).rev().zip(node_passwords.values().copied()).collect();
         }
         access.directory.add_missing(directory);
         access.audit = access.audit.take().or_else(|| audit.clone());

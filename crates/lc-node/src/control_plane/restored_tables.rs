@@ -222,12 +222,12 @@ fn parts(restore: &Restore) -> Vec<Restore> {
     let Restore { incarnations, tables, replaces, access, setup, origin, shard, plan, merged: _ } = restore;
     let of_all = Restore { incarnations: incarnations.clone(), origin: origin.clone(), ..Restore::default() };
     let common = Restore { replaces: replaces.clone(), ..of_all.clone() };
+    let rest = Access { directory: Default::default(), ..access.clone() };
     let users = access.directory.parts(limits::COMMAND_BYTES_MAX / 2).into_iter();
-    let users = users.map(|directory| Restore { access: Access { directory, ..Access::default() }, ..of_all.clone() });
-    let audit = Access { audit: access.audit.clone(), ..Access::default() };
+    let users = users.map(|directory| Restore { access: Access { directory, ..rest.clone() }, ..of_all.clone() });
     let tables = batches(tables).into_iter().map(|(names, tables)| {
         let origin = origin.clone().map(|origin| Origin { table_names: Some(names), ..origin });
-        Restore { tables, origin, access: audit.clone(), ..common.clone() }
+        Restore { tables, origin, access: rest.clone(), ..common.clone() }
     });
     let setup = setup.parts().into_iter().map(|setup| Restore { setup, ..of_all.clone() });
     // A database's tables would be deleted if the catalogue knew only its dropped predecessor.

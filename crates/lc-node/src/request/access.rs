@@ -60,7 +60,9 @@ impl Node {
         self.audit.follow(&catalogue, &self.config.region);
         let was_open = !self.password_required();
         let is_newcomer = !self.access.has_had_place.swap(self.control_plane.has_place(&catalogue), Ordering::SeqCst);
-        let has_closed = self.sign_ins().follow(catalogue.access().node_passwords.values().copied().collect());
+        let published = &catalogue.access().node_passwords;
+        let node_passwords = if published.is_empty() { &access.node_passwords } else { published };
+        let has_closed = self.sign_ins().follow(node_passwords.values().copied().collect());
         if earlier.epoch == 0 && !has_closed && access.directory.is_empty() && access.active_audit().is_none() {
             return;
         }

@@ -111,6 +111,36 @@ def test_a_node_without_a_password_demands_that_of_the_others(new_node: Callable
     wait_until(lambda: first.http("GET", "/status", headers("four"))[0] == 200, "a changed file counts again")
 
 
+@pytest.mark.short
+def test_a_stranger_creates_no_user_through_a_node_that_has_not_heard_of_the_password(new_node: Callable[..., Node]) -> None:
+    first = new_node()
+    first.start()
+    second = new_node("eu-west", first)
+    first.cli("user", "set", "default", ">example")
+    first.kill()
+    second.start(healthy=False)
+    for command in (("ACL", "SETUSER", "stranger", "on", ">mine", "+@all"), ("AUTH", "default", "any")):
+        with pytest.raises(redis.RedisError, match="cluster's users|invalid username"):
+            second.redis().execute_command(*command)
+    status, answer = second.http("PUT", "/v1/users/stranger", headers(None), json.dumps({"rules": ["on", ">mine", "right:admin"]}))
+    assert status == 503 and "cluster's users" in str(answer)
+
+
+def test_a_restored_server_demands_the_password_of_the_old_file(new_node: Callable[..., Node], tmp_path) -> None:
+    old = with_sql(new_node(), "example")
+    old.start()
+    token = ("--token-file", str(old.data / "operator.token"))
+    wait_until(lambda: old.run("backup", "--region", "us-east", "--to", str(tmp_path / "backup"), *token).returncode == 0, "a backup")
+    old.stop()
+    new = with_sql(new_node())
+    new.create_files("restore", "--config", str(new.config), "--from", str(tmp_path / "backup"))
+    for _ in range(2):
+        new.start()
+        wait_until(lambda: new.http("POST", "/v1/sql/queries", headers("example"), QUERY)[0] == 200, "the database is back")
+        assert (open_ports(new), open_ports(new, "example")) == (set(), ALL)
+        new.stop()
+
+
 def test_guessing_is_slow_and_noticed_and_locks_nobody_out(node: Node) -> None:
     with_sql(node).start()
     node.cli("user", "set", "ann", "on >right +@all ~* &*")

@@ -5,8 +5,10 @@
 
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::extract::{Request, State};
+use axum::http::request::Parts;
 use axum::http::{HeaderMap, header};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
@@ -42,6 +44,11 @@ pub(crate) struct Admission {
     node: Option<Arc<Node>>,
 }
 
+/// The paths that a joining node needs in order to reach its cluster. A bundle is signed.
+const BEFORE_USERS: [&str; 2] = ["/v1/bundles/", "/emulation"];
+const USERS_LOOK_EVERY: Duration = Duration::from_millis(50);
+const USERS_LOOKS_MAX: u32 = 40;
+
 /// A caller's rights. A user's are checked by the route.
 type Admitted = (Access, Option<SignedIn>);
 
@@ -67,6 +74,25 @@ impl Admission {
     /// The admission for requests of invited nodes.
     pub(crate) fn of_invited(token: Option<&Credential>) -> Admission {
         Admission { knocks: Some(Arc::new(RateLimit::new())), ..Admission::new(token) }
+    }
+
+    /// A joining node cannot tell at first whether a request needs a credential. One that could change something waits for that.
+    async fn await_users(&self, head: &Parts) -> Result<(), Problem> {
+        let path = head.uri.path();
+        let may_change =
+            !Access::Read.allows(&head.method, path) && !BEFORE_USERS.iter().any(|start| path.starts_with(start));
+        let Some(node) = self.node.as_ref().filter(|_| may_change && self.tokens.full.is_none()) else { return Ok(()) };
+        let token = head.headers.get(header::AUTHORIZATION).and_then(|value| bearer(value.to_str().ok()?));
+        if self.tokens.generated.as_ref().zip(token).is_some_and(|(right, shown)| right.is(shown.as_bytes())) {
+            return Ok(());
+        }
+        for _ in 0..USERS_LOOKS_MAX {
+            if node.check_knows_users().is_ok() {
+                break;
+            }
+            tokio::time::sleep(USERS_LOOK_EVERY).await;
+        }
+        Ok(node.check_knows_users()?)
     }
 
     /// Checks a request, and waits as long as the node delays its sign-in. Safe to cancel.
@@ -205,6 +231,9 @@ fn check_stranger(headers: &HeaderMap, knocks: &RateLimit) -> Result<(), Problem
 pub(crate) async fn admit(State(admission): State<Admission>, request: Request, next: Next) -> Response {
     let (mut head, body) = request.into_parts();
     let address = head.extensions.get::<Option<Caller>>().copied().flatten().map(|caller| caller.0.ip());
+    if let Err(problem) = admission.await_users(&head).await {
+        return problem.into_response();
+    }
     let (access, user) = match admission.check(&head.headers, head.uri.path(), address).await {
         Ok(admitted) => admitted,
         Err(problem) => return problem.into_response(),

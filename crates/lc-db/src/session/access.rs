@@ -86,6 +86,10 @@ impl Session {
 
     /// Whether the user may change users, and whether also those with rights in the admin API.
     pub(crate) fn check_user_admin(&self, host: &dyn Host) -> Result<bool, Error> {
+        host.check_knows_users()?;
+        if !self.authenticated && !self.caller.identity.is_trusted && host.password_required() {
+            return Err(Error::NoAuth);
+        }
         let principal = host.access().principal(self.user());
         let is_admin = self.caller.identity.is_trusted || principal.has_right(Right::Admin);
         if is_admin || principal.is_superuser() {

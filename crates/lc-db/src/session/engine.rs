@@ -25,6 +25,10 @@ pub trait Host {
     fn reset_statistics(&self);
     /// Whether a client must authenticate.
     fn password_required(&self) -> bool;
+    /// Fails on a joining node that cannot tell yet whether a client must authenticate. Call it before asking that.
+    fn check_knows_users(&self) -> Result<(), Error> {
+        Ok(())
+    }
     /// Whether this password signs the user in. The node counts a failure, and delays the connection's next reply.
     fn authenticate(&self, client: u64, user: &str, password: &[u8]) -> bool;
     /// The users, and the audit log's settings.

@@ -54,6 +54,11 @@ impl ControlPlane {
         known == Some(self.instance()) || known.is_none() && is_offline && catalogue.cluster().is_some()
     }
 
+    /// Whether the catalogue is recent enough to have the cluster's users and passwords.
+    pub(crate) fn has_users(&self, catalogue: &Catalogue) -> bool {
+        self.newcomer.founds || catalogue.node(NodeId(self.node_id)).is_some() || self.has_place(catalogue)
+    }
+
     /// Whether this node begins a cluster by itself, so that it need not wait for anybody.
     pub(crate) fn founds_alone(&self, config: &Config) -> bool {
         config.peers.is_empty() && self.newcomer.founds

@@ -20,17 +20,10 @@ pub(crate) struct AccessControl {
     pub needs_sign_in: AtomicBool,
     /// Grows after each change of permissions. Edges then discard their copies.
     pub users_version: AtomicU64,
-    /// Whether the catalogue has named this node, and so has had the cluster's users.
-    has_had_place: AtomicBool,
+    /// Whether the policy has the cluster's users and passwords. A node that joins does not have them at first.
+    pub knows_users: AtomicBool,
     /// The region's jurisdictions and the denied users. The lock also orders replacements of the policy.
     inputs: Mutex<(BTreeSet<String>, BTreeSet<String>)>,
-}
-
-/// The node has begun to demand a password.
-#[derive(Clone, Copy)]
-struct Closure {
-    /// Whether it has only now learned of the password, and so may have accepted any other one.
-    is_newcomer: bool,
 }
 
 impl AccessControl {
@@ -41,7 +34,7 @@ impl AccessControl {
             epoch: AtomicU64::new(0),
             needs_sign_in: AtomicBool::new(false),
             users_version: AtomicU64::new(0),
-            has_had_place: AtomicBool::new(false),
+            knows_users: AtomicBool::new(false),
             inputs: Mutex::default(),
         }
     }
@@ -55,18 +48,22 @@ impl Node {
     /// Brings the policy up to date with the catalogue and the file of denied users.
     pub(crate) fn refresh_access(&self) {
         let mut inputs = self.access.inputs.lock();
-        let (catalogue, earlier) = (self.control_plane.catalogue(), self.access.policy());
-        let access = self.control_plane.restored.access_or_that_of(&catalogue);
-        self.audit.follow(&catalogue, &self.config.region);
+        let catalogue = self.control_plane.catalogue();
+        self.adopt_access(&catalogue, &mut inputs);
+        self.access.knows_users.fetch_or(self.control_plane.has_users(&catalogue), Ordering::SeqCst);
+    }
+
+    fn adopt_access(&self, catalogue: &Catalogue, inputs: &mut (BTreeSet<String>, BTreeSet<String>)) {
+        let (access, earlier) = (self.control_plane.restored.access_or_that_of(catalogue), self.access.policy());
+        self.audit.follow(catalogue, &self.config.region);
         let was_open = !self.password_required();
-        let is_newcomer = !self.access.has_had_place.swap(self.control_plane.has_place(&catalogue), Ordering::SeqCst);
         let published = &catalogue.access().node_passwords;
         let node_passwords = if published.is_empty() { &access.node_passwords } else { published };
         let has_closed = self.sign_ins().follow(node_passwords.values().copied().collect());
         if earlier.epoch == 0 && !has_closed && access.directory.is_empty() && access.active_audit().is_none() {
             return;
         }
-        let now = (self.jurisdictions_in(&catalogue), self.denied_users().unwrap_or_else(|| inputs.1.clone()));
+        let now = (self.jurisdictions_in(catalogue), self.denied_users().unwrap_or_else(|| inputs.1.clone()));
         let audited = access.active_audit().map(|audit| Audited { tables: self.tables(), keys: audit.keys });
         let same_users = earlier.epoch > 0 && !has_closed && *earlier.directory() == access.directory && *inputs == now;
         let identity = |audited: &Option<Audited>| audited.as_ref().map(|it| (Arc::as_ptr(&it.tables), it.keys));
@@ -84,8 +81,7 @@ impl Node {
         self.access.epoch.store(policy.epoch, Ordering::SeqCst);
         if !same_users {
             self.access.users_version.fetch_add(1, Ordering::SeqCst);
-            let closure = (was_open && self.password_required()).then_some(Closure { is_newcomer });
-            self.close_revoked(&earlier, &policy, closure);
+            self.close_revoked(&earlier, &policy, was_open && self.password_required());
         }
     }
 
@@ -105,14 +101,14 @@ impl Node {
 
     /// Closes the connections that would go on getting data without a command that could be refused, and those of users
     /// who can no longer sign in.
-    fn close_revoked(&self, earlier: &AccessPolicy, policy: &AccessPolicy, closure: Option<Closure>) {
+    fn close_revoked(&self, earlier: &AccessPolicy, policy: &AccessPolicy, has_closed: bool) {
         for client in self.clients.all().iter().filter(|client| client.is_redis()) {
             let user = client.user.lock().clone();
             let name = user.as_deref().unwrap_or(DEFAULT_USER);
             let (before, after) = (earlier.principal(name), policy.principal(name));
             let is_barred = before.check_enabled().is_ok() && after.check_enabled().is_err();
             let is_passive = client.receives_unasked.load(Ordering::SeqCst);
-            let lacks_password = closure.is_some_and(|it| if user.is_some() { it.is_newcomer } else { is_passive });
+            let lacks_password = has_closed && user.is_none() && is_passive;
             // A connection without a user may be about to sign in.
             if lacks_password || is_barred && user.is_some() || is_passive && after.is_narrower_than(&before) {
                 self.clients.kill(client.id);

@@ -118,6 +118,14 @@ impl Host for Node {
         self.sign_ins().has_password() || self.access.needs_sign_in.load(Ordering::Acquire)
     }
 
+    fn check_knows_users(&self) -> Result<(), Error> {
+        if self.access.knows_users.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        let why = crate::control_plane::why_wait(self).unwrap_or_else(|| "retry shortly".to_owned());
+        Err(Error::Unavailable(format!("this node does not have the cluster's users yet; {why}")))
+    }
+
     fn access(&self) -> Arc<lc_db::AccessPolicy> {
         self.access.policy()
     }
@@ -146,13 +154,17 @@ impl Host for Node {
     }
 
     fn authenticate(&self, client: u64, user: &str, password: &[u8]) -> bool {
+        let knows_users = self.access.knows_users.load(Ordering::SeqCst);
         let (client, policy) = (self.clients.of(client), self.access.policy());
         let (sign_ins, directory) = (self.sign_ins(), policy.directory());
         let address = client.as_ref().and_then(|client| client.address().parse::<SocketAddr>().ok());
         let attempt = Attempt { protocol: Protocol::Redis, address: address.map(|address| address.ip()), user };
         // A transaction could try many passwords before its one reply is delayed.
         let may_try = client.as_ref().is_none_or(|client| !client.is_delayed());
-        let check = || may_try && (sign_ins.is_open(directory, user) || sign_ins.is_right(directory, user, password));
+        let check = || {
+            may_try
+                && (knows_users && sign_ins.is_open(directory, user) || sign_ins.is_right(directory, user, password))
+        };
         let (is_right, delay) = sign_ins.judge(directory, attempt, check);
         if let Some(client) = client {
             client.sign_in_delay_ms.fetch_max(delay.as_millis() as u64, Ordering::Relaxed);

@@ -150,10 +150,7 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
         (wanted.shard, wanted.timeline) = (shard.clone(), Some(timeline.as_str()));
     }
     let plan = Selection::make(store.clone(), &timelines, &wanted, cut).await?;
-    // A spare follows a plan, and gets its users from the node that has made it.
-    if part.plan.is_none() || part.first.is_some() {
-        latest::check_readable(plan.unreadable.clone(), options)?;
-    }
+    check_later_users(&plan, &part, options)?;
     let shard = restored_shard(&node, &wanted.shard, plan.shard.as_ref())?;
     let erasures = list::read_archive(&store, &plan.timeline.cluster).await?;
     let source = plan.source();
@@ -203,6 +200,12 @@ async fn restore_archive(options: &RestoreOptions, part: Option<Part>) -> Result
         );
     }
     Ok(report(&node, &outcome, options, details, &notes))
+}
+
+/// Refuses if a later archive cannot be read, except on a spare: that gets its users from the node that has made the plan.
+fn check_later_users(selection: &Selection, part: &Part, options: &RestoreOptions) -> Result<(), Error> {
+    let is_spare = part.plan.is_some() && part.first.is_none();
+    if is_spare { Ok(()) } else { latest::check_readable(selection.unreadable.clone(), options) }
 }
 
 /// A lost shard's first node takes only the slots that the archive has. The source of a move takes the others back.

@@ -30,6 +30,7 @@ class Run:
         self.numbers = itertools.count(1)
         # The time at which each active alarm was first seen, by node and id.
         self.alarms_seen: dict[tuple[str, str], float] = {}
+        self.is_from_previous_release = False
         # The times of the requests that failed during a fault, or because a restored table had no primary yet.
         self.expected_failures: list[float] = []
         # The consumer of each shard's change feed, and of all shards'. Like a real one, it keeps its cursor through a restore.

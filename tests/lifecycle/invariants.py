@@ -131,6 +131,7 @@ def no_alarm_lasts(run: Run, grace_s: float = ALARM_GRACE_S) -> None:
     def alarms() -> list[str]:
         active = {(node.name, name): text for node in run.cluster.nodes for name, text in node.alarms().items()}
         active = {alarm: text for alarm, text in active.items() if not reports_expected_failures(run, text)}
+        active = {alarm: text for alarm, text in active.items() if not reports_kept_dials(run, text)}
         now = time.monotonic()
         run.alarms_seen = {alarm: run.alarms_seen.get(alarm, now) for alarm in active}
         if active:
@@ -148,6 +149,11 @@ def reports_expected_failures(run: Run, alarm_text: str) -> bool:
     failed = re.search(r"(\d+) of \d+ writes failed", alarm_text)
     since = time.monotonic() - 5 * 60
     return failed is not None and int(failed[1]) <= sum(at > since for at in run.expected_failures)
+
+
+def reports_kept_dials(run: Run, alarm_text: str) -> bool:
+    """The previous release's databases on two nodes keep `ack=local` until the nodes change, as the changelog says."""
+    return run.is_from_previous_release and "does not survive the loss of a disk" in alarm_text
 
 
 def archives_cover_the_present(run: Run) -> None:

@@ -91,6 +91,7 @@ def run_seed(options: Options) -> Outcome:
 def start(run: Run, regions: Sequence[str], previous: Path | None, is_active_active: bool) -> None:
     """The previous release has active-active keys by default, and its SQL writes stop while the cluster grows."""
     first = run.cluster.found(regions[0], program=previous)
+    run.is_from_previous_release = bool(previous)
     first.start(healthy=True)
     if is_active_active:
         first.cli("table", "alter", "default", "--writers", "any")

@@ -28,6 +28,7 @@ pub mod wire;
 
 pub use error::Error;
 pub use identity::Identity;
+pub use lc_repl::LinkBacklog;
 pub use member::archiving::{ArchiveMoment, entry_for_archive, is_row_for_archive, slot_of_row};
 pub use member::bundles;
 pub use member::changes;

@@ -12,7 +12,7 @@ use lc_db::WatchStamp;
 use lc_env::Disk;
 use lc_journal::Position;
 use lc_policy::Tables;
-use lc_repl::{Arrival, Input, Message, Output, Replicator, Time};
+use lc_repl::{Arrival, Input, LinkBacklog, Message, Output, Replicator, Time};
 use lc_store::{PREFETCH_ROWS, Store};
 
 use crate::ledger::Ledger;
@@ -381,6 +381,14 @@ impl Member {
     pub fn link_down(&mut self, now: Time, peer: NodeId) {
         self.replicate(now, Input::Down { peer }, &mut Vec::new());
         self.exchange.forwarding.link_down(peer);
+    }
+
+    /// Takes the state of a link whose bandwidth delays frames. Call it before each tick.
+    pub fn link_has_backlog(&mut self, now: Time, backlog: LinkBacklog) {
+        if backlog.is_noticeable() {
+            self.replicator.note_backlog(now, backlog);
+            self.failover.leases.note_slow_link(now, backlog.peer);
+        }
     }
 
     /// A frame came from a peer. An error means that the link should be closed; nothing of the frame was used.

@@ -402,6 +402,17 @@ pub fn is_bulk(frame: &[u8]) -> bool {
 
 const BULK_ENTRIES_MIN: u8 = 4;
 
+/// Whether a frame only reports its sender's state: a lease heartbeat, an acknowledgement, or commit points. Such a frame
+/// should overtake a link's backlog, because leases and commits wait for it.
+pub fn is_report(frame: &[u8]) -> bool {
+    [LEASE_START, HAVE_START, COMMIT_START].iter().any(|start| frame.starts_with(start))
+}
+
+/// Whether a frame is a lease heartbeat.
+pub fn is_lease(frame: &[u8]) -> bool {
+    frame.starts_with(LEASE_START)
+}
+
 /// Whether a frame is one of a member's, other than a lease heartbeat. These frames carry or announce records.
 pub fn concerns_records(frame: &[u8]) -> bool {
     matches!(frame.first(), Some(&(CONTROL | ENTRIES | URGENT_ENTRIES | RANGES | SHARD_MESSAGE)))
@@ -410,6 +421,9 @@ pub fn concerns_records(frame: &[u8]) -> bool {
 
 /// The tag, and the protobuf key of `Control::lease`: field 6, length-delimited.
 const LEASE_START: &[u8] = &[CONTROL, 6 << 3 | 2];
+/// The same for `Control::have` and `Control::commit`.
+const HAVE_START: &[u8] = &[CONTROL, 2 << 3 | 2];
+const COMMIT_START: &[u8] = &[CONTROL, 12 << 3 | 2];
 
 /// Reads what [`encode`] wrote; every bound is checked.
 pub fn decode(frame: Bytes) -> Result<Frame, FrameError> {

@@ -92,6 +92,8 @@ pub(crate) const VERSION_MIN: u32 = 1;
 const VERSION_MAX: u32 = Level::NEWEST.0;
 /// The first version with pieces.
 pub(crate) const VERSION_WITH_PIECES: u32 = 3;
+/// The first version with a [second stream](crate::urgent).
+pub(crate) const VERSION_WITH_URGENT_STREAM: u32 = 16;
 
 #[cfg(test)]
 mod tests {

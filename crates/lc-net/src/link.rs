@@ -14,12 +14,13 @@ use tokio::time::timeout;
 
 use crate::accept::accept_all;
 use crate::address::Address;
+use crate::backlog::Backlog;
 use crate::certificate::{Identity, NodeName, Validity};
 use crate::connect::keep_dialling;
 use crate::error::{Error, SendError};
 use crate::express::Express;
 use crate::farewell::{Farewell, Search};
-use crate::hello::CLUSTER_ID_BYTES_MAX;
+use crate::hello::{CLUSTER_ID_BYTES_MAX, VERSION_WITH_URGENT_STREAM};
 use crate::inbox::Unread;
 use crate::names::{Names, SystemNames};
 use crate::node::Node;
@@ -28,6 +29,7 @@ use crate::own::Own;
 use crate::peer::{Peer, PeerStats, Turn};
 use crate::tls::Tls;
 use crate::transport;
+use crate::urgent::URGENT_FRAME_BYTES_MAX;
 use crate::wan::WanEmulation;
 
 /// A peer and its addresses.
@@ -324,6 +326,30 @@ impl Links {
     /// is down, the frame does not fit into a packet, or the peer's release takes no datagrams.
     pub fn send_datagram(&self, peer: u16, frame: Bytes) -> bool {
         self.node.peers.read().get(&peer).is_some_and(|peer| peer.send_datagram(frame))
+    }
+
+    /// Whether a frame that is sent to `peer` now may wait behind much data.
+    pub fn has_backlog(&self, peer: u16) -> bool {
+        self.node.peers.read().get(&peer).is_some_and(|peer| peer.has_backlog())
+    }
+
+    /// Sends a small frame ahead of those of [`Links::send`]. It arrives unless the link goes down. Returns false if it was not
+    /// sent: the link is down, the frame is too large, too many such frames wait, or the peer's release does not take them.
+    pub fn send_urgent(&self, peer: u16, frame: Bytes) -> bool {
+        let peers = self.node.peers.read();
+        let able = peers.get(&peer).filter(|peer| peer.speaks(VERSION_WITH_URGENT_STREAM));
+        frame.len() <= URGENT_FRAME_BYTES_MAX && able.is_some_and(|peer| peer.urgent.push(frame, Pace::Prompt).is_ok())
+    }
+
+    /// The links on which frames wait, or arrive slowly.
+    pub fn backlogs(&self) -> Vec<Backlog> {
+        let of = |peer: &Arc<Peer>| Backlog {
+            peer: peer.node_id,
+            sending_for: peer.outbox.waiting_for(),
+            receiving_for: peer.traffic.receiving_for(),
+        };
+        let peers = self.node.peers.read();
+        peers.values().map(of).filter(|it| it.sending_for.max(it.receiving_for) > Duration::ZERO).collect()
     }
 
     /// Bytes accepted for `peer` and not yet handed to the transport; 0 for an unknown peer.

@@ -1,10 +1,13 @@
 //! Frames queued for one peer's link: first in, first out, bounded by bytes.
 
 use std::collections::VecDeque;
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+
+use crate::moment::{self, Instant};
 
 /// The queue exists only while its link is up. When the link goes down, queued frames are dropped, because the journal, not the link, remembers which
 /// entries a peer lacks.
@@ -18,7 +21,10 @@ pub(crate) struct Outbox {
 #[derive(Debug, Default)]
 struct State {
     open: bool,
-    frames: VecDeque<Bytes>,
+    /// With the times at which they were queued.
+    frames: VecDeque<(Bytes, Instant)>,
+    /// That time of the first frame that was taken but not yet handed to the transport.
+    taken_at: Option<Instant>,
     /// Bytes of queued frames, and of frames that were taken but not yet handed to the transport.
     held_bytes: usize,
     /// Whether the queued frames should not wait for more.
@@ -55,7 +61,7 @@ impl Outbox {
             return Err(Rejected::Full { queued_bytes: state.held_bytes });
         }
         state.held_bytes = held;
-        state.frames.push_back(frame);
+        state.frames.push_back((frame, moment::now()));
         let becomes_due = !state.is_due && (pace == Pace::Prompt || held >= DUE_BYTES);
         state.is_due |= becomes_due;
         let wakes = becomes_due || state.frames.len() == 1;
@@ -85,7 +91,8 @@ impl Outbox {
         let mut state = self.state.lock();
         let mut taken = 0;
         while taken < burst_bytes {
-            let Some(frame) = state.frames.pop_front() else { break };
+            let Some((frame, queued_at)) = state.frames.pop_front() else { break };
+            state.taken_at.get_or_insert(queued_at);
             taken += cost(&frame);
             burst.push(frame);
         }
@@ -97,7 +104,13 @@ impl Outbox {
     pub(crate) fn release(&self, burst: &[Bytes]) {
         let freed: usize = burst.iter().map(cost).sum();
         let mut state = self.state.lock();
-        state.held_bytes = state.held_bytes.saturating_sub(freed);
+        (state.held_bytes, state.taken_at) = (state.held_bytes.saturating_sub(freed), None);
+    }
+
+    /// The age of the oldest frame that the transport has not accepted.
+    pub(crate) fn waiting_for(&self) -> Duration {
+        let state = self.state.lock();
+        state.taken_at.or(state.frames.front().map(|it| it.1)).map_or(Duration::ZERO, |at| moment::now() - at)
     }
 
     pub(crate) fn queued_bytes(&self) -> usize {

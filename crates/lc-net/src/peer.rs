@@ -10,12 +10,14 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::address::Address;
+use crate::backlog::Traffic;
 use crate::certificate::NodeName;
 use crate::error::Error;
 use crate::inbox::Inbox;
 use crate::link::{Limits, PeerAddress};
 use crate::moment::{self, Instant};
 use crate::outbox::Outbox;
+use crate::urgent::{URGENT_FRAME_BYTES_MAX, URGENT_QUEUE_BYTES_MAX};
 
 /// A link's counters since this node started, for metrics.
 #[derive(Clone, PartialEq, Debug)]
@@ -76,6 +78,9 @@ pub(crate) struct Peer {
     pub(crate) node_id: u16,
     pub(crate) name: NodeName,
     pub(crate) outbox: Outbox,
+    /// For the second stream.
+    pub(crate) urgent: Outbox,
+    pub(crate) traffic: Traffic,
     pub(crate) inbox: Inbox,
     pub(crate) counters: Counters,
     /// Held by the one connection that carries frames, so that `Down` comes before the next `Up`.
@@ -174,6 +179,8 @@ impl Peer {
             greets: watch::Sender::new(false),
             name,
             outbox: Outbox::new(limits.queue_bytes_max),
+            urgent: Outbox::new(URGENT_QUEUE_BYTES_MAX),
+            traffic: Traffic::default(),
             inbox: Inbox::new(limits.unread_bytes_max),
             counters: Counters::default(),
             turn,
@@ -304,11 +311,14 @@ impl Peer {
         state.connects += 1;
         drop(state);
         self.outbox.open();
+        self.urgent.open();
     }
 
     /// Marks the link as down.
     pub(crate) fn go_down(&self, error: &Error) {
         self.outbox.shut();
+        self.urgent.shut();
+        self.traffic.note_received(true);
         let mut state = self.state.lock();
         if let Some(connection) = state.carrying.take() {
             state.past.add(&connection.stats());
@@ -344,6 +354,11 @@ impl Peer {
     pub(crate) fn send_datagram(&self, frame: bytes::Bytes) -> bool {
         let connection = self.state.lock().carrying.clone();
         connection.is_some_and(|connection| connection.send_datagram(frame).is_ok())
+    }
+
+    /// Whether a frame for the main stream may wait behind much data.
+    pub(crate) fn has_backlog(&self) -> bool {
+        self.outbox.queued_bytes() > URGENT_FRAME_BYTES_MAX || self.traffic.has_sent_much()
     }
 
     pub(crate) fn speaks(&self, version: u32) -> bool {

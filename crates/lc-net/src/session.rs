@@ -17,6 +17,7 @@ use crate::node::Node;
 use crate::peer::{Counters, Opened, Peer, Present};
 use crate::rival;
 use crate::transport::send_window_bytes;
+use crate::urgent::{read_urgent, write_urgent};
 use crate::worth::{Worth, is_large};
 
 /// Runs a connection to its end and returns the reason. Sends `Up`, and `Down` if the link was up.
@@ -58,6 +59,8 @@ async fn carry(node: &Node, peer: &Peer, connection: &Connection, streams: Strea
     let error = tokio::select! {
         biased;
         () = peer.stopped() => Error::Stopped,
+        Err(error) = write_urgent(peer, connection) => error,
+        Err(error) = read_urgent(node, peer, connection) => error,
         error = read_frames(node, peer, input, in_pieces) => error,
         error = write_frames(node, peer, connection, (out, in_pieces)) => error,
         reason = read_datagrams(node, id, connection) => reason.into(),
@@ -129,7 +132,7 @@ async fn read_hello(input: &mut RecvStream) -> Result<Hello, Error> {
     prost::Message::decode(&body[..]).map_err(|e| refused(format!("malformed handshake message: {e}")))
 }
 
-async fn read_exact(input: &mut RecvStream, bytes: &mut [u8]) -> Result<(), Error> {
+pub(crate) async fn read_exact(input: &mut RecvStream, bytes: &mut [u8]) -> Result<(), Error> {
     input.read_exact(bytes).await.map_err(|error| match error {
         quinn::ReadExactError::ReadError(error) => error.into(),
         quinn::ReadExactError::FinishedEarly(_) => ended_its_stream(),
@@ -157,17 +160,24 @@ async fn read_frames(node: &Node, peer: &Peer, mut input: RecvStream, in_pieces:
 }
 
 async fn forward(node: &Node, peer: &Peer, decoder: &mut FrameDecoder) -> Result<(), Error> {
-    while let Some(frame) = decoder.next_frame()? {
-        Counters::count(&peer.counters.received_frames, 1);
-        Counters::count(&peer.counters.received_raw_bytes, frame.len());
-        if node.express.get().is_some_and(|express| express.take(peer.node_id, &frame)) {
-            continue;
-        }
-        let unread = peer.inbox.enter(frame.len()).await;
-        let event = LinkEvent::Frame { peer: peer.node_id, frame, unread };
-        node.events.send(event).await.map_err(|_| Error::Stopped)?;
+    let mut next = decoder.next_frame()?;
+    peer.traffic.note_received(next.is_some());
+    while let Some(frame) = next {
+        deliver(node, peer, frame).await?;
+        next = decoder.next_frame()?;
     }
     Ok(())
+}
+
+/// Passes a frame of either stream to the consumer.
+pub(crate) async fn deliver(node: &Node, peer: &Peer, frame: Bytes) -> Result<(), Error> {
+    Counters::count(&peer.counters.received_frames, 1);
+    Counters::count(&peer.counters.received_raw_bytes, frame.len());
+    if node.express.get().is_some_and(|express| express.take(peer.node_id, &frame)) {
+        return Ok(());
+    }
+    let unread = peer.inbox.enter(frame.len()).await;
+    node.events.send(LinkEvent::Frame { peer: peer.node_id, frame, unread }).await.map_err(|_| Error::Stopped)
 }
 
 async fn write_frames(
@@ -308,11 +318,14 @@ impl Writer {
         let length = chunks.iter().map(Bytes::len).sum();
         Counters::count(&peer.counters.sent_compressed_bytes, length);
         self.unchecked_bytes += length;
-        if self.unchecked_bytes >= CHUNK_BYTES {
+        let chunk_count = self.unchecked_bytes / CHUNK_BYTES;
+        if chunk_count > 0 {
             self.unchecked_bytes = 0;
             connection.set_send_window(send_window_bytes(connection.stats().path.cwnd));
         }
-        Ok(self.out.write_all_chunks(chunks).await?)
+        self.out.write_all_chunks(chunks).await?;
+        (0..chunk_count.min(2)).for_each(|_| peer.traffic.note_chunk_written());
+        Ok(())
     }
 }
 

@@ -50,11 +50,11 @@ pub(crate) fn transport_config(limits: &Limits, delay: Duration) -> Result<Arc<T
     config
         .max_idle_timeout(Some(idle))
         .keep_alive_interval(Some(limits.keep_alive))
-        // One stream each way, for as long as the connection lives.
-        .max_concurrent_uni_streams(VarInt::from_u32(1))
+        // The main stream and the urgent one, for as long as the connection lives.
+        .max_concurrent_uni_streams(VarInt::from_u32(2))
         .max_concurrent_bidi_streams(VarInt::from_u32(0))
         .stream_receive_window(VarInt::from_u32(WINDOW_BYTES))
-        .receive_window(VarInt::from_u32(WINDOW_BYTES))
+        .receive_window(VarInt::from_u32(WINDOW_BYTES + URGENT_WINDOW_BYTES))
         .send_window(SEND_WINDOW_BYTES_MIN)
         .send_fairness(false)
         .datagram_receive_buffer_size(Some(DATAGRAM_BUFFER_BYTES))
@@ -133,6 +133,8 @@ fn bind(listen: SocketAddr) -> std::io::Result<std::net::UdpSocket> {
 
 /// Enough for 1 Gbit/s over 300 ms.
 const WINDOW_BYTES: u32 = 38 * 1024 * 1024;
+/// What remains for the urgent stream while the main one is not read.
+const URGENT_WINDOW_BYTES: u32 = 1024 * 1024;
 const SEND_WINDOW_BYTES_MIN: u64 = 256 * 1024;
 /// Low, so that a lost first packet is repeated after 0.3, 0.9 and 2.1 s: a healed cut is noticed soon.
 const INITIAL_RTT: Duration = Duration::from_millis(100);

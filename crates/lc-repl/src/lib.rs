@@ -24,7 +24,9 @@ pub use freshness::{HeartbeatTimes, Known};
 pub use inbox::Arrival;
 pub use message::{JournalState, Message, Shared};
 pub use peer::PeerView;
-pub use replicator::{Alarm, Digests, Input, Lacks, Log, Output, Replicator, Report, Settings, Standing, Told};
+pub use replicator::{
+    Alarm, Digests, Input, Lacks, LinkBacklog, Log, Output, Replicator, Report, Settings, Standing, Told,
+};
 pub use schedule::{is_due, next_multiple};
 pub use watermarks::{Settled, Watermark};
 

@@ -193,9 +193,20 @@ async fn garbage_after_a_good_hello_takes_only_that_connection_down() {
 }
 
 #[tokio::test]
-async fn a_second_stream_is_never_granted() {
+async fn an_urgent_frame_above_the_limit_ends_the_connection() {
     let mut world = world();
     let (connection, _out, _input) = world.linked().await;
+    let mut urgent = connection.open_uni().await.unwrap();
+    urgent.write_all(&u32::MAX.to_le_bytes()).await.unwrap();
+    let reason = world.down().await;
+    assert!(reason.contains("the limit is 65536"), "{reason}");
+}
+
+#[tokio::test]
+async fn a_third_stream_is_never_granted() {
+    let mut world = world();
+    let (connection, _out, _input) = world.linked().await;
+    let _urgent = connection.open_uni().await.unwrap();
     assert!(timeout(Duration::from_millis(300), connection.open_uni()).await.is_err());
     assert!(timeout(Duration::from_millis(300), connection.open_bi()).await.is_err());
     assert!(world.oslo.stats()[0].up);

@@ -658,18 +658,40 @@ async fn a_narrow_link_keeps_to_its_bandwidth() {
     let started = RealClock::new();
     let mut seed = 7_u64;
     for _ in 0..100 {
-        let frame: Vec<u8> = (0..5_000)
-            .map(|_| {
-                seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                (seed >> 33) as u8
-            })
-            .collect();
-        paris.send(2, frame.into()).await;
+        paris.send(2, incompressible(&mut seed, 5_000)).await;
     }
     for _ in 0..100 {
         oslo.frame().await;
     }
     assert!(started.monotonic() > Duration::from_millis(900), "{:?}", started.monotonic());
+}
+
+fn incompressible(seed: &mut u64, length: usize) -> Bytes {
+    let next = |_| {
+        *seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (*seed >> 33) as u8
+    };
+    (0..length).map(next).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_urgent_frame_overtakes_the_backlog_of_a_narrow_link() {
+    let (paris, mut oslo) = default_pair().await;
+    paris.shape(&oslo, LinkShape { bandwidth_bytes_per_s: Some(1_000_000), ..LinkShape::default() });
+    assert!(!paris.links.has_backlog(2));
+    let mut seed = 7_u64;
+    for _ in 0..30 {
+        paris.send(2, incompressible(&mut seed, 100_000)).await;
+    }
+    oslo.frame().await;
+    assert!(paris.links.has_backlog(2));
+    assert!(paris.links.backlogs()[0].sending_for > Duration::ZERO);
+    assert!(paris.links.send_urgent(2, Bytes::from_static(b"urgent")));
+    let mut earlier = 1;
+    while oslo.frame().await.1.len() == 100_000 {
+        earlier += 1;
+    }
+    assert!(earlier < 30, "it came last");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,8 +6,8 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use lc_core::{Level, NodeId};
-use lc_member::{Member, Outgoing, Pace};
-use lc_net::{Address, Identity, LinkEvent, LinkShape, Links, PeerStats, WanEmulation};
+use lc_member::{LinkBacklog, Member, Outgoing, Pace};
+use lc_net::{Address, Backlog, Identity, LinkEvent, LinkShape, Links, PeerStats, WanEmulation};
 use parking_lot::RwLockWriteGuard;
 use tokio::sync::mpsc;
 
@@ -254,6 +254,10 @@ fn tick_once(node: &Node, apart: bool, commands: u64) -> bool {
     let mut member = node.member.write();
     member.set_commands(commands);
     let now = node.now();
+    for Backlog { peer, sending_for, receiving_for } in node.links.get().iter().flat_map(|wired| wired.links.backlogs())
+    {
+        member.link_has_backlog(now, LinkBacklog { peer: NodeId(peer), sending_for, receiving_for });
+    }
     member.tick(now, node.wall_ms(), &mut frames);
     node.note_dirty_bytes(&member);
     let apart = tell_of_clock(apart, member.health().clock_apart());

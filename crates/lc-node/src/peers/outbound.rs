@@ -3,8 +3,10 @@
 
 use std::sync::atomic::Ordering;
 
-use lc_member::Outgoing;
+use lc_member::{Outgoing, wire};
 
+use super::Tag;
+use super::links::Wired;
 use crate::Node;
 
 impl Node {
@@ -24,8 +26,7 @@ impl Node {
     pub(crate) fn send_frame(&self, outgoing: Outgoing) -> bool {
         let Some(wired) = self.links.get() else { return false };
         // The catalogue may refuse a restored node's records, or restrict them.
-        let is_withheld =
-            self.control_plane.restored.is_pending() && lc_member::wire::concerns_records(&outgoing.frame);
+        let is_withheld = self.control_plane.restored.is_pending() && wire::concerns_records(&outgoing.frame);
         // This frame stays in the region, so it needs no placement check.
         if outgoing.to == lc_member::shard_messages::NEIGHBOUR {
             return !is_withheld && crate::shards::member_frames::send(self, outgoing.frame);
@@ -33,14 +34,11 @@ impl Node {
         if is_withheld || !self.passes_placement_check(&outgoing) {
             return false;
         }
-        #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
-        if wired.heartbeats.should_overtake(&outgoing)
-            && wired.links.send_datagram(outgoing.to.0, outgoing.frame.clone())
-        {
+        if overtakes(wired, &outgoing) {
             return true;
         }
         #[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
-        let sent = match lc_member::wire::is_bulk(&outgoing.frame) {
+        let sent = match wire::is_bulk(&outgoing.frame) {
             true => wired.links.send_bulk(outgoing.to.0, outgoing.frame.clone()),
             false => wired.links.send(outgoing.to.0, outgoing.frame.clone()),
         };
@@ -65,4 +63,17 @@ impl Node {
         }
         false
     }
+}
+
+/// Sends a frame around the link's backlog, if it has one, and leases, commits or the catalogue wait for such frames. Returns
+/// false if the frame must take the usual way.
+#[allow(clippy::disallowed_methods, reason = "the frame has passed the placement check")]
+fn overtakes(Wired { links, heartbeats, .. }: &Wired, Outgoing { to, frame, .. }: &Outgoing) -> bool {
+    if wire::is_lease(frame) {
+        // A datagram does not even wait for a lost packet, or for a receiver that is behind with its frames.
+        return (links.has_backlog(to.0) || heartbeats.was_blocked_lately(*to))
+            && links.send_datagram(to.0, frame.clone());
+    }
+    let is_urgent = wire::is_report(frame) || Tag::of(frame).is_some_and(Tag::is_raft);
+    is_urgent && links.has_backlog(to.0) && links.send_urgent(to.0, frame.clone())
 }

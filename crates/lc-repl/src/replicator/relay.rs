@@ -18,6 +18,8 @@ pub(super) struct Gap {
     pub(super) silent: usize,
     /// When this replica last had no capacity for entries that arrived.
     refused_at: Option<Time>,
+    /// When a message that may have the entries was last seen on its way.
+    arriving_at: Option<Time>,
     /// Set while every peer is asked at once: the number of such rounds.
     pub(super) everybody: Option<u32>,
 }
@@ -36,13 +38,27 @@ const RESENT_WITHIN: Time = Time::from_secs(20);
 
 impl Gap {
     pub(super) fn new(now: Time, at_seq: u64) -> Gap {
-        Gap { since: now, at_seq, asked: None, turn: 0, silent: 0, refused_at: None, everybody: None }
+        Gap {
+            since: now,
+            at_seq,
+            asked: None,
+            turn: 0,
+            silent: 0,
+            refused_at: None,
+            arriving_at: None,
+            everybody: None,
+        }
     }
 
     /// Entries arrived, but were dropped. Peers then do not count as unable to send them, which would start a state
     /// transfer.
     pub(super) fn note_refusal(&mut self, now: Time) {
         (self.refused_at, self.silent) = (Some(now), 0);
+    }
+
+    /// A long message is arriving from a node that has the entries, so it is too early to ask another one.
+    pub(super) fn note_arriving(&mut self, now: Time) {
+        self.arriving_at = Some(now);
     }
 
     /// Whether every peer is to be asked now. The pauses grow, because the entries may be of no use before a region that is away has
@@ -105,7 +121,9 @@ impl<P> Replicator<P> {
             }
             return;
         }
-        if now.saturating_sub(gap.since) < timeout {
+        // A relay that is sending must still be asked to continue.
+        let is_arriving = gap.arriving_at.is_some_and(|at| now.saturating_sub(at) < RENEW);
+        if now.saturating_sub(gap.since) < timeout || is_arriving && gap.asked.is_none() {
             return;
         }
         let again = match gap.asked {
@@ -115,7 +133,7 @@ impl<P> Replicator<P> {
         if !again {
             return;
         }
-        let (since, asked) = (gap.since, gap.asked);
+        let (since, asked) = (gap.since.max(gap.arriving_at.unwrap_or_default()), gap.asked);
         let in_vain = asked.is_some_and(|(node, at)| since <= at && self.answers_soon(node, origin));
         let stuck = in_vain || asked.is_some() && now.saturating_sub(since) >= STUCK + self.round_trip * 2;
         let able = self.able_to_send(now, origin, applied_seq);

@@ -147,14 +147,19 @@ impl Heartbeats {
         LOOK_EVERY_BLOCKED
     }
 
-    /// True if this frame is a heartbeat that should overtake the link's other frames, because one end was blocked lately and these may be piling up.
-    pub fn should_overtake(&self, outgoing: &Outgoing) -> bool {
-        if wire::decode_lease(&outgoing.frame).is_none() {
-            return false;
-        }
+    /// True if this node or the peer was blocked lately, so that frames may be piling up at the peer.
+    pub fn was_blocked_lately(&self, peer: NodeId) -> bool {
         let state = self.0.state.lock();
-        let blocked_at = state.peers.get(&outgoing.to).and_then(|peer| peer.blocked_at).max(state.blocked_at);
+        let blocked_at = state.peers.get(&peer).and_then(|peer| peer.blocked_at).max(state.blocked_at);
         state.terms.reports_blocking && blocked_at.is_some_and(|at| state.now < at + BACKLOG_LASTS)
+    }
+
+    /// Counts the time since the last tick as a delay of the requests to a peer, because its link is busy with earlier frames.
+    pub(crate) fn note_slow_link(&self, now: Time, peer: NodeId) {
+        let mut state = self.0.state.lock();
+        let delay = now.saturating_sub(state.ticked_at.unwrap_or(now)).min(DELAY_STEP_MAX);
+        *state.delays.peers.entry(peer).or_default() += delay;
+        self.0.has_delays.store(true, Ordering::Relaxed);
     }
 
     /// The leases, locked. Never call the member while holding them.

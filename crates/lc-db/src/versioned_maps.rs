@@ -18,6 +18,9 @@ pub trait VersionedMaps {
     /// Whether this node has the primary's lease or a read lease for a key.
     fn has_lease(&self, key: &[u8]) -> bool;
 
+    /// Whether the disk has only its reserve left.
+    fn is_short_of_space(&self) -> bool;
+
     /// Whether an applied entry, or an earlier one of its replica, is missing from the latest version.
     fn is_pending(&self, table: &str, dot: Dot) -> Result<bool, MapError>;
 

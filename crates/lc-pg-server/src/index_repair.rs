@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use lc_catalogue::{Catalogue, DatabaseState};
 use lc_core::Level;
-use lc_node::OPERATOR;
 use lc_policy::{Placement, sql_partition_table};
 use lc_sql_txn::Partition;
 use lc_sql_types::{Error, Result, RuleSet, SqlState};
@@ -56,6 +55,7 @@ impl SqlServer {
             for Failure { index, state, .. } in progress.lock().failures.values() {
                 let cause = match *state {
                     SqlState::UNIQUE_VIOLATION => "it is unique, and some rows now have the same key".to_owned(),
+                    SqlState::CHECK_VIOLATION => "some row now has no partition, or fails a check".to_owned(),
                     state => format!("a row causes error {}", state.code()),
                 };
                 all.push((database.clone(), index.clone(), cause));
@@ -116,18 +116,7 @@ pub(crate) fn losses(catalogue: &Catalogue, database: &str) -> Vec<(Partition, u
 
 /// True if the database has no unusable index, and no constraint to check.
 fn repair(server: &Arc<SqlServer>, (database, oid): (String, u32), progress: &Mutex<Progress>) -> Result<bool> {
-    let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
-    let identity = Arc::new(Identity {
-        user: OPERATOR.to_owned(),
-        database,
-        oid,
-        pid,
-        region,
-        settings: vec![],
-        is_operator: true,
-        addresses: None,
-        is_encrypted: false,
-    });
+    let identity = Arc::new(Identity::of_node(server, database, oid));
     let mut session = sessions::open(server, &identity, Client::Node(Box::new(|| false)))?;
     let losses = progress.lock().losses.clone();
     let (tables, constraints) = session.note_losses(&losses)?;

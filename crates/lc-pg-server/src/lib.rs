@@ -18,6 +18,7 @@ mod feed;
 mod hashes;
 mod index_repair;
 mod listener;
+mod listeners;
 mod maintenance;
 mod monitor;
 mod participants;

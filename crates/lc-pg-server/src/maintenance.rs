@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use lc_catalogue::DatabaseState;
 use lc_env::Clock;
-use lc_node::OPERATOR;
 use lc_policy::sql_partition;
 use parking_lot::Mutex;
 
@@ -44,18 +43,7 @@ pub(crate) fn review(server: &Arc<SqlServer>) {
 }
 
 fn maintain(server: &Arc<SqlServer>, database: String, oid: u32, entry: Weak<()>) {
-    let (pid, region) = (server.sessions.next_pid(server.node_id()), server.region().to_owned());
-    let identity = Identity {
-        user: OPERATOR.to_owned(),
-        database: database.clone(),
-        oid,
-        pid,
-        region,
-        settings: vec![],
-        is_operator: true,
-        addresses: None,
-        is_encrypted: false,
-    };
+    let identity = Identity::of_node(server, database.clone(), oid);
     if let Ok(session) =
         sessions::open(server, &Arc::new(identity), Client::Node(Box::new(move || entry.strong_count() == 0)))
     {

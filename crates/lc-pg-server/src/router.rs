@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use bytes::Bytes;
-use lc_pg::{Disconnected, Router};
+use lc_pg::{Disconnected, Router, Wakeup};
 use lc_policy::{REGIONS_FOR_FAILOVER, sql_partition_table};
 use lc_sql::Process;
 use lc_sql_storage::NodeStorage;
@@ -13,6 +13,7 @@ use lc_sql_txn::Partition;
 use lc_sql_types::{Result, error};
 
 use crate::channel::{Channel, Subject};
+use crate::listeners::Watch;
 use crate::peers::{self, Request};
 use crate::sessions::Identity;
 use crate::storage::Reported;
@@ -22,11 +23,13 @@ pub(crate) struct PrimaryRouter {
     pub server: Arc<SqlServer>,
     pub identity: Arc<Identity>,
     pub process: Arc<Process>,
+    /// Set once the session has listened.
+    pub watch: Option<Arc<Watch>>,
 }
 
 impl Router for PrimaryRouter {
     fn open(&mut self, home: Partition) -> Result<Option<Box<dyn lc_pg::Channel>>> {
-        let PrimaryRouter { server, identity, process } = self;
+        let PrimaryRouter { server, identity, process, .. } = self;
         check_regions(server, &identity.database, home)?;
         check_copies(server, &identity.database, home)?;
         let request =
@@ -34,6 +37,10 @@ impl Router for PrimaryRouter {
         let primary = server.node.primary_of(&identity.database, home.0).filter(|primary| *primary != server.node_id());
         let Some(channel) = primary.and_then(|primary| peers::send(server, primary, &request)) else { return Ok(None) };
         Ok(Some(Box::new(SessionChannel::new(server, channel, identity, home, Some(process)))))
+    }
+
+    fn next_notification(&mut self) -> Wakeup {
+        self.watch.get_or_insert_with(|| Watch::of(&self.server, &self.identity)).next()
     }
 }
 

@@ -15,6 +15,7 @@ use tokio::runtime::Handle;
 use crate::channel::Channels;
 use crate::deletion::Deletion;
 use crate::index_repair::IndexRepair;
+use crate::listeners::Listeners;
 use crate::maintenance::Maintenance;
 use crate::monitor::Statistics;
 use crate::problems::Problems;
@@ -76,6 +77,7 @@ pub struct SqlServer {
     pub(crate) channels: Channels,
     pub(crate) threads: Threads,
     pub(crate) deletion: Deletion,
+    pub(crate) listeners: Listeners,
     pub(crate) maintenance: Maintenance,
     pub(crate) index_repair: IndexRepair,
     pub(crate) problems: Problems,
@@ -105,6 +107,7 @@ impl SqlServer {
             channels: Channels::default(),
             threads: Threads::default(),
             deletion: Deletion::default(),
+            listeners: Listeners::default(),
             maintenance: Maintenance::default(),
             index_repair: IndexRepair::default(),
             problems: Problems::default(),

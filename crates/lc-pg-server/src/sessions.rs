@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use lc_env::Clock;
+use lc_node::OPERATOR;
 use lc_sql::{Database, Login, Process, Role, Session, Thread};
 use lc_sql_txn::Waiter;
 use lc_sql_types::{Result, error};
@@ -43,6 +44,23 @@ pub(crate) struct Identity {
     pub addresses: Option<Addresses>,
     #[serde(default)]
     pub is_encrypted: bool,
+}
+
+impl Identity {
+    /// For a session in which the node itself works on a database.
+    pub fn of_node(server: &SqlServer, database: String, oid: u32) -> Identity {
+        Identity {
+            user: OPERATOR.to_owned(),
+            database,
+            oid,
+            pid: server.sessions.next_pid(server.node_id()),
+            region: server.region().to_owned(),
+            settings: vec![],
+            is_operator: true,
+            addresses: None,
+            is_encrypted: false,
+        }
+    }
 }
 
 /// Where a session's requests come from.

@@ -146,6 +146,6 @@ pub(crate) fn open(
         &sql_table(&identity.database),
         &format!("from {from}"),
     );
-    let router = PrimaryRouter { server: server.clone(), identity, process: session.process().clone() };
+    let router = PrimaryRouter { server: server.clone(), identity, process: session.process().clone(), watch: None };
     Ok((session, Box::new(router)))
 }

@@ -3,19 +3,20 @@
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, IoSlice, Read, Write};
 use std::net::{SocketAddr, TcpStream};
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
 use lc_env::{Clock, RealClock};
 use lc_net::{BlockingStream, ListenerTls};
+use lc_pg::Wakeup;
 use parking_lot::Mutex;
+use rustix::event::{PollFd, PollFlags, poll};
 use socket2::{SockRef, TcpKeepalive};
 
 /// How soon an idle session notices that it must end.
 const IO_TIMEOUT: Duration = Duration::from_millis(500);
-/// How often a listening session looks for notifications.
-const NOTIFICATION_CHECK: Duration = Duration::from_millis(5);
 /// `lc-pg` has a shorter limit, but cannot interrupt a slow TLS handshake.
 const SIGN_IN_TIMEOUT: Duration = Duration::from_secs(35);
 /// A shorter request makes no system call to look for its client.
@@ -47,6 +48,7 @@ struct State {
     last_read: Duration,
     idle_since: Option<Duration>,
     is_signed_in: bool,
+    wakeup: Wakeup,
 }
 
 impl Socket {
@@ -113,12 +115,28 @@ impl Socket {
         let is_broken = stream.set_nonblocking(false).is_err() || !matches!(stream.take_error(), Ok(None));
         is_broken || outcome.map_or_else(|error| error.kind() != ErrorKind::WouldBlock, |count| count < space)
     }
+
+    /// Fails with `WouldBlock` if the wakeup or the timeout comes before the client's next bytes.
+    fn await_input(&self, wakeup: &Wakeup) -> io::Result<()> {
+        let (other, timeout) = match wakeup {
+            Wakeup::Never => return Ok(()),
+            Wakeup::Closed(pipe) => (pipe.as_fd(), IO_TIMEOUT),
+            Wakeup::Now => (self.0.stream.as_fd(), Duration::ZERO),
+        };
+        let mut watched = [self.0.stream.as_fd(), other].map(|fd| PollFd::from_borrowed_fd(fd, PollFlags::IN));
+        poll(&mut watched, timeout.try_into().ok().as_ref())?;
+        if watched[0].revents().is_empty() { Err(ErrorKind::WouldBlock.into()) } else { Ok(()) }
+    }
 }
 
 impl Read for Socket {
     fn read(&mut self, into: &mut [u8]) -> io::Result<usize> {
-        let ahead = self.0.state.lock().ahead.read(into)?;
-        let count = if ahead > 0 { ahead } else { (&self.0.stream).read(into)? };
+        let (ahead, wakeup) = {
+            let mut state = self.0.state.lock();
+            (state.ahead.read(into)?, state.wakeup.clone())
+        };
+        let count =
+            if ahead > 0 { ahead } else { self.await_input(&wakeup).and_then(|()| (&self.0.stream).read(into))? };
         let mut state = self.0.state.lock();
         (state.last_read, state.idle_since) = (self.age(), None);
         if state.is_signed_in || state.last_read < SIGN_IN_TIMEOUT {
@@ -171,8 +189,8 @@ impl lc_pg::Stream for ClientStream {
         Ok(())
     }
 
-    fn set_impatient(&mut self, is_impatient: bool) -> io::Result<()> {
-        self.socket.0.stream.set_read_timeout(Some(if is_impatient { NOTIFICATION_CHECK } else { IO_TIMEOUT }))
+    fn set_wakeup(&mut self, wakeup: Wakeup) {
+        self.socket.0.state.lock().wakeup = wakeup;
     }
 
     fn is_encrypted(&self) -> bool {

@@ -82,6 +82,10 @@ impl Storage for SessionStorage {
         self.inner.format()
     }
 
+    fn is_short_of_space(&mut self) -> Result<bool, Fault> {
+        self.inner.is_short_of_space()
+    }
+
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
         self.inner.place(partition)
     }

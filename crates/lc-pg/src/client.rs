@@ -1,7 +1,8 @@
 //! A client's stream, divided into messages.
 
 use std::borrow::Cow;
-use std::io::{ErrorKind, Read, Write};
+use std::io::{ErrorKind, PipeReader, Read, Write};
+use std::sync::Arc;
 
 use bytes::BytesMut;
 use lc_sql_types::{Encoding, Error, Result, bail, error};
@@ -13,6 +14,18 @@ use crate::replies::Sink;
 pub(crate) const MESSAGE_BYTES_MAX: usize = 32 << 20;
 const BUFFER_BYTES: usize = 64 << 10;
 
+/// What ends a read of an idle [`Stream`] early, as if it had timed out.
+#[derive(Clone, Default)]
+pub enum Wakeup {
+    /// Nothing.
+    #[default]
+    Never,
+    /// The closing of this pipe's other end.
+    Closed(Arc<PipeReader>),
+    /// The read does not wait at all.
+    Now,
+}
+
 /// A connection. A read or write that makes no progress for about a second must fail with `WouldBlock` or `TimedOut`;
 /// it is then repeated, unless the session has ended.
 pub trait Stream: Read + Write {
@@ -21,10 +34,9 @@ pub trait Stream: Read + Write {
         false
     }
 
-    /// From now on, a read waits only a few milliseconds, or again as long as at first.
-    fn set_impatient(&mut self, _is_impatient: bool) -> std::io::Result<()> {
-        Ok(())
-    }
+    /// Chooses what else ends the following reads.
+    fn set_wakeup(&mut self, _wakeup: Wakeup) {}
+
     /// Encrypts everything from here on.
     fn start_tls(&mut self) -> std::io::Result<()> {
         Err(ErrorKind::Unsupported.into())

@@ -18,12 +18,19 @@ pub(crate) use messages::receipt;
 pub use primary::serve_forwarded;
 pub(crate) use sender::serve_session;
 
+use crate::Wakeup;
+
 /// Finds the primaries of one session's database.
 pub trait Router {
     /// Opens a channel, without a round trip, whose other end is passed to [`serve_forwarded`] with a session of the same
     /// login and `Role::Forwarded`. `None`, at once, if no other node is a reachable primary of `home` now. An error fails
     /// the client's statement.
     fn open(&mut self, home: Partition) -> Result<Option<Box<dyn Channel>>>;
+
+    /// For a session that listens: what tells it that this node has a notification which it does not have now.
+    fn next_notification(&mut self) -> Wakeup {
+        Wakeup::Never
+    }
 }
 
 /// One end of a reliable, ordered stream of messages of up to 80 MiB. Dropping it disconnects the other end, after that

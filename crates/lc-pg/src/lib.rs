@@ -14,7 +14,7 @@ mod replies;
 mod scram;
 mod startup;
 
-pub use client::Stream;
+pub use client::{Stream, Wakeup};
 pub use forwarding::{Channel, Disconnected, Router, serve_forwarded};
 pub use memory::MemoryServer;
 pub use scram::Verifier;

@@ -1,5 +1,6 @@
 //! [`Storage`] over a node's request path. Every operation declares the key that stands for its whole partition.
 
+mod pacing;
 mod versions;
 mod writes;
 
@@ -20,6 +21,7 @@ use lc_sql_txn::{
 };
 use lc_sql_types::error;
 
+use self::pacing::Pacing;
 use crate::faults::{refused, unreadable};
 use crate::{Driver, Release};
 
@@ -38,8 +40,7 @@ pub struct NodeStorage {
     terms: BTreeMap<Partition, Arc<AtomicU64>>,
     /// [`lc_db::Versions::overlay_changed`], by the partition's number.
     overlay_changes: Vec<Option<Arc<AtomicU64>>>,
-    /// The size of the entries whose commit this session has not awaited.
-    bytes_in_flight: usize,
+    pacing: Pacing,
 }
 
 /// A partition's table.
@@ -62,7 +63,7 @@ impl NodeStorage {
             keys,
             terms,
             overlay_changes: Vec::new(),
-            bytes_in_flight: 0,
+            pacing: Pacing::new(),
         }
     }
 
@@ -236,9 +237,17 @@ impl Storage for NodeStorage {
         Ok(self.partitions.insert((tables.version, partitions)).1)
     }
 
+    fn is_short_of_space(&mut self) -> Result<bool, Fault> {
+        self.read(Partition::MAIN, Read::Eventual, |maps, _| Ok(maps.is_short_of_space()))
+    }
+
     fn format(&mut self) -> Result<Format, Fault> {
         let level = self.inspect(|node| node.tables().level())?;
-        Ok(if level >= Level::APPLICATIONS { Format::Level15 } else { Format::Level14 })
+        Ok(match level {
+            _ if level >= Level::SAFE_DEFAULTS => Format::Level16,
+            _ if level >= Level::APPLICATIONS => Format::Level15,
+            _ => Format::Level14,
+        })
     }
 
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
@@ -371,7 +380,7 @@ impl Storage for NodeStorage {
             Write::Commit(changes) => self.change(term, Release::Await, changes, &|| ()),
             Write::Announced(changes, when_applied) => self.change(term, Release::Await, changes, when_applied),
             Write::Anchored(changes) => self.change_anchored(term, changes),
-            Write::Note(changes) => self.change(term, Release::Skip, changes, &|| ()),
+            Write::Note(changes) => self.note(term, changes),
             Write::Fill(changes) => self.fill(term, changes),
             Write::Clear(storage) => self.clear(term, Release::Skip, storage),
         }

@@ -181,11 +181,11 @@ impl Buffer {
         self.maps.iter().filter(|(_, map)| !map.spilled.is_empty()).map(|(id, _)| id.partition()).collect()
     }
 
-    /// The maps of a partition that can be spilled, in order.
+    /// The maps of a partition that can go to an overlay, in order.
     pub(crate) fn large_maps_in(&self, partition: Partition) -> impl Iterator<Item = (StorageId, &MapBuffer)> {
         self.maps
             .iter()
-            .filter(move |(id, _)| id.partition() == partition && id.can_spill())
+            .filter(move |(id, _)| id.partition() == partition && id.can_stage())
             .map(|(id, map)| (*id, map))
     }
 

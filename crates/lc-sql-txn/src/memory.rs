@@ -26,6 +26,7 @@ struct Maps {
     maps: BTreeMap<StorageId, BTreeMap<Vec<u8>, Values>>,
     term: u64,
     format: Format,
+    is_short_of_space: bool,
     /// How many more requests for each partition's term fail.
     refusals: BTreeMap<Partition, u32>,
     number: u64,
@@ -52,6 +53,11 @@ impl MemoryStorage {
     /// Stands for a cluster of that level.
     pub fn set_format(&self, format: Format) {
         self.0.write().format = format;
+    }
+
+    /// Sets the result of [`Storage::is_short_of_space`]. Writes are accepted all the same.
+    pub fn set_short_of_space(&self, is_short: bool) {
+        self.0.write().is_short_of_space = is_short;
     }
 
     /// Begins a new term, as a failover does.
@@ -113,6 +119,10 @@ fn visible(values: &Values, at: At) -> Option<&Bytes> {
 impl Storage for MemoryStorage {
     fn partitions(&mut self) -> Result<Partitions, Fault> {
         Ok(Partitions::ALL)
+    }
+
+    fn is_short_of_space(&mut self) -> Result<bool, Fault> {
+        Ok(self.0.read().is_short_of_space)
     }
 
     fn format(&mut self) -> Result<Format, Fault> {

@@ -28,15 +28,22 @@ impl StorageId {
     pub const OVERLAY: StorageId = StorageId(5);
     /// One record, which says whether those changes are committed.
     pub const OVERLAY_STATE: StorageId = StorageId(6);
+    /// The queue of `NOTIFY`.
+    pub(crate) const NOTIFICATIONS: StorageId = StorageId(7);
 
     /// Whether it has the rows of a table or the entries of an index.
     pub(crate) fn is_of_rows(self) -> bool {
         self.base().0 >= 16
     }
 
-    /// Whether its writes may go to files and to an overlay. Those of other maps are always in the commit's entry.
-    pub(crate) fn can_spill(self) -> bool {
+    /// Whether its writes may go to an overlay. Those of other maps are always in the commit's entry.
+    pub(crate) fn can_stage(self) -> bool {
         self.is_of_rows() || self.base() == StorageId::PREVIOUS
+    }
+
+    /// Whether its writes may go to temporary files.
+    pub(crate) fn can_spill(self) -> bool {
+        self.can_stage() || self.base() == StorageId::NOTIFICATIONS
     }
 }
 
@@ -146,8 +153,10 @@ pub enum Format {
     /// Those of commit 76bd8ea, whose nodes may still be in the cluster.
     Level14,
     /// Also those of format level 15.
-    #[default]
     Level15,
+    /// Also those of format level 16.
+    #[default]
+    Level16,
 }
 
 /// One session's access to one database. Every method may block.
@@ -209,6 +218,9 @@ pub trait Storage {
     /// Writes, if `term` is still the current one. After any fault but [`crate::PrimaryFault::OutcomeUnknown`], an
     /// atomic write has changed nothing.
     fn write(&mut self, term: Term, write: Write<'_>) -> Result<(), Fault>;
+
+    /// Whether the disk has only its reserve left, so that only deletions and folds are accepted.
+    fn is_short_of_space(&mut self) -> Result<bool, Fault>;
 
     /// Unix milliseconds.
     fn wall_ms(&self) -> u64;

@@ -230,7 +230,7 @@ impl Transaction {
 
     /// What may be stored, and sent to other nodes.
     pub fn format(&self) -> Result<Format> {
-        if self.known_format.get() < Format::Level15 {
+        if self.known_format.get() < Format::Level16 {
             self.known_format.set(self.access(|storage| storage.format())?);
         }
         Ok(self.known_format.get())
@@ -241,7 +241,8 @@ impl Transaction {
         if self.format()? >= format {
             return Ok(());
         }
-        Err(error!(FEATURE_NOT_SUPPORTED, "{feature} needs format level 15")
+        let level = if format == Format::Level16 { 16 } else { 15 };
+        Err(error!(FEATURE_NOT_SUPPORTED, "{feature} needs format level {level}")
             .with_hint("Complete the upgrade of all nodes; the level then rises by itself."))
     }
 

@@ -4,7 +4,7 @@
 
 use super::Finding;
 
-const MEMBER_FUNCTIONS_MAX: usize = 751;
+const MEMBER_FUNCTIONS_MAX: usize = 754;
 const NODE_FUNCTIONS_MAX: usize = 916;
 const LOCKING_FILES_MAX: usize = 73;
 

@@ -131,8 +131,34 @@ pub(super) fn begin_arrival(member: &mut Member, entry: &Entry, samples: &[Op]) 
         let has_gaps = |table: &&str| !has_whole_rows(member, table);
         let incomplete: BTreeSet<&str> = tables.filter(has_gaps).collect();
         member.records.histories.interrupt_where(|table| incomplete.contains(table));
+        freeze_before_deletion(member, samples);
         member.records.histories.begin_entry(entry, samples, Origin::Peer);
     }
+}
+
+/// A primary deletes a dropped map once its own snapshots have the new schema. Those of this node may still read it.
+fn freeze_before_deletion(member: &mut Member, samples: &[Op]) {
+    let deleted = samples.iter().filter(|op| matches!(op, Op::Delete { .. }));
+    for (table, _) in deleted.filter_map(|op| SqlKey::parse(op.key()?)) {
+        let partitions = &member.records.histories.partitions;
+        let is_read = partitions.get(table).is_some_and(History::has_earlier_readers)
+            && partitions.values().any(History::has_readers_of_earlier_schema);
+        let frozen_count = partitions.values().map(History::frozen_count).sum();
+        if is_read
+            && let Some(rows) = snapshot_for_freeze(member, frozen_count)
+            && let Some(history) = member.records.histories.partitions.get_mut(table)
+        {
+            history.freeze(rows);
+        }
+    }
+}
+
+/// The present rows, unless the node cannot keep another snapshot beside its `frozen_count` ones.
+fn snapshot_for_freeze(member: &mut Member, frozen_count: usize) -> Option<lc_store::Snapshot> {
+    let (has_space, records) = (!member.space().is_low(), &mut member.records);
+    // A read of rows in a bucket would wait for the network under the node's lock.
+    let is_possible = has_space && !records.is_remote && records.missing.is_empty() && records.table.can_add_layer();
+    (is_possible && frozen_count < FROZEN_MAX).then(|| records.table.snapshot().ok())?
 }
 
 /// Publishes the entries that are committed now, and frees the values that no reader needs.
@@ -172,15 +198,10 @@ fn freeze_long_reads(member: &mut Member, partitions: &mut BTreeMap<Vec<u8>, His
     if member.space().is_low() {
         return partitions.values_mut().for_each(History::expire_frozen);
     }
-    let (records, bytes) = (&mut member.records, member.settings.images_before_freeze_bytes);
-    let count: usize = partitions.values().map(History::frozen_count).sum();
-    // A read of rows in a bucket would wait for the network under the node's lock.
+    let (bytes, frozen_count) =
+        (member.settings.images_before_freeze_bytes, partitions.values().map(History::frozen_count).sum());
     if let Some(history) = partitions.values_mut().find(|history| history.is_held_back(bytes))
-        && count < FROZEN_MAX
-        && !records.is_remote
-        && records.missing.is_empty()
-        && records.table.can_add_layer()
-        && let Ok(rows) = records.table.snapshot()
+        && let Some(rows) = snapshot_for_freeze(member, frozen_count)
     {
         history.freeze(rows);
     }

@@ -11,7 +11,7 @@ use lc_sql_types::{Error, Result, error};
 use super::messages::{Done, Message};
 use super::{Channel, Disconnected, Router, border, reads};
 use crate::backend::{Backend, Phase, Stop, resources_lost};
-use crate::client::{Input, Stream, first_message};
+use crate::client::{Input, Stream, Wakeup, first_message};
 
 /// How long a statement waits for a failover.
 const PRIMARY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -35,8 +35,8 @@ struct Connection<'a> {
     losses: u32,
     /// Whether the next message must fail, because its implicit transaction was lost.
     owes_error: bool,
-    /// See [`Stream::set_impatient`].
-    is_impatient: bool,
+    /// Whether the stream has a [`Wakeup`].
+    has_wakeup: bool,
 }
 
 /// The session's copy at the primary, as of its last reply.
@@ -63,7 +63,7 @@ pub(crate) fn serve_session(backend: Backend<&mut dyn Stream>, input: Input, rou
         waiting_since: None,
         losses: 0,
         owes_error: false,
-        is_impatient: false,
+        has_wakeup: false,
     };
     let Err(stop) = connection.run();
     let Backend { mut session, mut replies, .. } = connection.backend;
@@ -146,19 +146,28 @@ impl Connection<'_> {
 
     /// Does nothing in the middle of a request.
     fn send_notifications(&mut self, offset: usize) -> Result<(), Stop> {
-        let is_due = self.backend.session.is_listening() && offset == 0 && self.backend.phase == Phase::Ready;
-        if self.is_impatient != self.backend.session.is_listening() {
-            self.is_impatient = !self.is_impatient;
-            self.backend.replies.sink.set_impatient(self.is_impatient).map_err(|_| crate::client::disconnected())?;
+        let Backend { session, phase, .. } = &self.backend;
+        let is_due =
+            session.is_listening() && offset == 0 && *phase == Phase::Ready && session.status() == Status::Idle;
+        if !is_due {
+            if std::mem::take(&mut self.has_wakeup) {
+                self.backend.replies.sink.set_wakeup(Wakeup::Never);
+            }
+            return Ok(());
         }
+        // Taken before the queues are read, so that no notification falls between the read and the wait.
+        let next = self.router.next_notification();
         // A client's requests get their turn, however busy the channels are.
-        for _ in 0..if is_due { NOTIFICATION_READS_MAX } else { 0 } {
-            let has_more = self.backend.add_notifications()?;
+        let mut has_more = true;
+        for _ in 0..NOTIFICATION_READS_MAX {
+            has_more = self.backend.add_notifications()?;
             self.backend.replies.flush()?;
             if !has_more {
                 break;
             }
         }
+        self.has_wakeup = true;
+        self.backend.replies.sink.set_wakeup(if has_more { Wakeup::Now } else { next });
         Ok(())
     }
 

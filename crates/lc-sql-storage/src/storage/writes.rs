@@ -40,8 +40,7 @@ impl NodeStorage {
             while let Some(change) = changes.get(count).filter(|_| count < FILL_ROWS && bytes < FILL_BYTES) {
                 (count, bytes) = (count + 1, bytes + change.key.len() + change.value.map_or(0, <[u8]>::len));
             }
-            self.bytes_in_flight += bytes + count * self.table(term.0).key.len();
-            let release = if self.bytes_in_flight > IN_FLIGHT_BYTES { Release::Await } else { Release::Skip };
+            let release = self.release_after(term, &changes[..count]);
             self.append(term, release, &|| (), &|txn, table| {
                 txn.change_map(&SqlKey::Unpublished.in_table(table), [(&[][..], None)].into_iter())?;
                 apply(txn, table, &changes[..count])
@@ -49,6 +48,19 @@ impl NodeStorage {
             changes = &changes[count..];
         }
         Ok(())
+    }
+
+    pub(super) fn note(&mut self, term: Term, changes: &[Change<'_>]) -> Result<(), Fault> {
+        let release = self.release_after(term, changes);
+        self.change(term, release, changes, &|| ())
+    }
+
+    /// Whether a write that need not wait for its commit does so all the same, because enough is in flight.
+    fn release_after(&mut self, term: Term, changes: &[Change<'_>]) -> Release {
+        let key_bytes = self.table(term.0).key.len();
+        let bytes =
+            changes.iter().map(|change| key_bytes + change.key.len() + change.value.map_or(0, <[u8]>::len)).sum();
+        if self.pacing.add(bytes, self.driver.wall_ms()) { Release::Await } else { Release::Skip }
     }
 
     pub(super) fn change(
@@ -101,7 +113,7 @@ impl NodeStorage {
             // The error may also concern another partition's uncommitted write to the same map.
             _ => self.wait_in_term(dot, term).is_ok(),
         };
-        self.bytes_in_flight = 0;
+        self.pacing.note_commit(|| self.driver.wall_ms());
         match outcome {
             _ if is_visible => Ok(()),
             Ok(()) => Err(Fault::of_primary(PrimaryFault::OutcomeUnknown, "the primary was interrupted")),
@@ -149,7 +161,5 @@ const LISTED_HASHES_MAX: usize = 1000;
 /// About a millisecond under the node's lock.
 const FILL_ROWS: usize = 1024;
 const FILL_BYTES: usize = 512 << 10;
-/// Other transactions' commits are replicated after these bytes.
-const IN_FLIGHT_BYTES: usize = 8 << 20;
 /// A large entry takes a while to replicate, and is applied in slices.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(15);

@@ -13,7 +13,7 @@ impl Transaction {
         let now_ms = self.storage.borrow().wall_ms();
         let is_long = |wait: &Wait| Duration::from_millis(wait.id.began_ms.abs_diff(now_ms)) >= SEARCH_AFTER;
         if !self.database.all_active().any(|primary| primary.locks.lock().waits().iter().any(is_long))
-            || self.format() != Ok(Format::Level15)
+            || !self.format().is_ok_and(|format| format >= Format::Level15)
         {
             return;
         }

@@ -1,7 +1,7 @@
 //! Commits that are too large for one entry. overlay.rs shows their steps, and docs/internals/sql-storage.md the rules.
 
 use bytes::Bytes;
-use lc_sql_types::Result;
+use lc_sql_types::{Result, error};
 
 use super::Transaction;
 use super::participant::borrowed;
@@ -145,6 +145,13 @@ impl Transaction {
                     names.push(OverlayBlock::name(storage, last.key).into());
                 }
             }
+            let adds_rows = |id: StorageId| {
+                id.is_of_rows()
+                    && writes.map(id).is_some_and(|map| map.range(&KeyRange::all(), u64::MAX).any(|it| it.1.is_some()))
+            };
+            if !names.is_empty() && writes.storages().any(adds_rows) {
+                self.require_space()?;
+            }
             names
                 .chunks(NAMES_PER_REQUEST)
                 .try_for_each(|it| self.fold_at_primary(storage.partition(), it.to_vec()).map(drop))?;
@@ -169,7 +176,7 @@ impl Transaction {
         let (mut remaining, mut names, mut bytes) = (names.is_empty().then(KeyRange::all), names.iter(), 0);
         loop {
             let folded = match (&mut remaining, names.next()) {
-                (Some(remaining), _) => self.fold_next(partition, remaining)?,
+                (Some(remaining), _) => self.require_space().and_then(|()| self.fold_next(partition, remaining))?,
                 (None, Some(name)) => self.fold_next(partition, &mut KeyRange::key(name))?.or(Some(0)),
                 (None, None) => return self.await_commits(partition, None).map(|()| true),
             };
@@ -181,6 +188,34 @@ impl Transaction {
                 }
             }
         }
+    }
+
+    /// The disk's reserve is only for the folds that a deletion needs.
+    fn require_space(&self) -> Result<()> {
+        if self.access(|storage| storage.is_short_of_space())? {
+            let message = "the disk is nearly full, and has no space for the rest of an earlier large commit";
+            return Err(
+                error!(DISK_FULL, "{message}").with_hint("Drop or truncate a table, or delete rows in small batches.")
+            );
+        }
+        Ok(())
+    }
+
+    /// Removes the blocks that would be folded into a map that is about to be deleted.
+    pub(super) fn discard_blocks(&self, storage: StorageId) -> Result<()> {
+        let (partition, mut page) = (storage.partition(), Page::default());
+        if self.access(|stored| stored.overlay_over(At::Committed, storage))?.is_none() {
+            return Ok(());
+        }
+        let (blocks, mut names) =
+            (StorageId::OVERLAY.in_partition(partition), KeyRange::prefix(&OverlayBlock::name(storage, &[])));
+        self.exclusively(fold_lock(partition), || {
+            while self.next_blocks(partition, &mut names, &mut page)? {
+                let removals = Vec::from_iter(page.rows().map(|(key, _)| Change { storage: blocks, key, value: None }));
+                self.write_early(partition, Write::Note(&removals))?;
+            }
+            Ok(())
+        })
     }
 
     /// Folds the first blocks of a range in one entry, and returns its size. The lock keeps a second fold from undoing

@@ -1,15 +1,18 @@
 //! The queue of `NOTIFY` in each partition. It is an ordinary map, so it commits, replicates and fails over with the rows.
 //!
 //! A transaction buffers its notifications like writes, so savepoints cover them. Its commit numbers them under the
-//! queue's lock. docs/formats/sql-storage.md has the bytes.
-
-use std::collections::BTreeSet;
+//! queue's lock. Those that do not fit into the commit's entry are stored ahead of it, beyond the end of the queue, where
+//! no listener reads. docs/formats/sql-storage.md has the bytes.
 
 use bytes::{Buf, Bytes};
 use lc_sql_types::{Result, error};
 
-use super::{Snapshot, Transaction};
-use crate::{Change, LockMode, LockName, LockWait, Partition, Partitions, StorageId, Write, state};
+use super::{Scan, Snapshot, Transaction};
+use crate::buffer::MapBuffer;
+use crate::peers::OwnedChange;
+use crate::{
+    Change, Direction, KeyRange, LockMode, LockName, LockWait, Partition, Partitions, StorageId, Write, state,
+};
 
 /// How long a notification stays for the listeners that lag.
 const KEPT_MS: u64 = 600_000;
@@ -21,11 +24,11 @@ const FORMAT: u8 = 1;
 const BOUNDS: &[u8] = b"b";
 /// The first bytes of the other keys.
 const NUMBERED: u8 = b'n';
+/// Only in a transaction's buffer: a message by its order, and the set of its messages.
 const PENDING: u8 = b'p';
-
-impl StorageId {
-    const NOTIFICATIONS: StorageId = StorageId(7);
-}
+const SENT: u8 = b's';
+/// The most that notifications add to a commit's entry.
+const ENTRY_BYTES_MAX: usize = 1 << 20;
 
 /// The queue has the numbers from `first` up to, but not including, `end`.
 #[derive(Clone, Copy, Default)]
@@ -51,7 +54,12 @@ fn queue(partition: Partition) -> StorageId {
 impl Transaction {
     /// Adds a message at the commit, unless the transaction has an equal one. `order` must grow with each call.
     pub fn notify(&self, partition: Partition, order: u64, topic: u16, message: &[u8]) -> Result<()> {
-        self.put(queue(partition), &state::key(PENDING, order), &[&topic.to_be_bytes(), message].concat())
+        let (storage, sent) = (queue(partition), [&[SENT][..], &topic.to_be_bytes(), message].concat());
+        if self.buffer.borrow().get(storage, &sent, u64::MAX)?.is_none() {
+            self.put(storage, &sent, &[])?;
+            self.put(storage, &state::key(PENDING, order), &sent[1..])?;
+        }
+        Ok(())
     }
 
     /// The number that the next notification gets, as far as this node knows.
@@ -95,19 +103,20 @@ impl Transaction {
         let erased = if erased.is_empty() { erased } else { erased | Partition::MAIN };
         for partition in (queues | erased).iter() {
             let storage = queue(partition);
-            let (pending, mut seen) = (self.buffer.borrow_mut().take(storage).unwrap_or_default(), BTreeSet::new());
-            let messages =
-                pending.changes(storage).filter_map(|change| change.value).filter(|message| seen.insert(*message));
-            let messages = Vec::from_iter(messages);
-            if messages.is_empty() && self.bounds(partition).map(|it| it.first == it.end)? {
+            let pending = self.buffer.borrow_mut().take(storage);
+            if pending.is_none()
+                && self.bounds(partition).map(|it| it.first == it.end)?
+                && !self.has_leftovers(partition)?
+            {
                 continue;
             }
 
             self.lock(LockName::key(storage, BOUNDS), LockMode::Exclusive, LockWait::Wait)?;
             if erased.contains(partition) {
+                self.remove_leftovers(partition)?;
                 self.erase_messages(partition)?;
             }
-            self.append(partition, &messages, messages.len() as u64 + EXTRA_REMOVALS)?;
+            self.append(partition, &pending.unwrap_or_default(), EXTRA_REMOVALS)?;
         }
         Ok(())
     }
@@ -117,8 +126,9 @@ impl Transaction {
         let lock = || {
             self.lock_local(partition, LockName::key(queue(partition), BOUNDS), LockMode::Exclusive, LockWait::NoWait)
         };
-        if self.has_expired(partition, self.bounds(partition)?)? && lock()? {
-            self.append(partition, &[], REMOVALS_MAX)?;
+        if (self.has_expired(partition, self.bounds(partition)?)? || self.has_leftovers(partition)?) && lock()? {
+            self.remove_leftovers(partition)?;
+            self.append(partition, &MapBuffer::default(), REMOVALS_MAX)?;
             let writes = self.buffer.borrow_mut().take_all();
             self.write_early(partition, Write::Commit(&writes.changes(Partitions::NONE)))?;
         }
@@ -141,21 +151,53 @@ impl Transaction {
         Ok(())
     }
 
-    /// Also removes some expired notifications. Needs the lock of the queue.
-    fn append(&self, partition: Partition, messages: &[&[u8]], removals_max: u64) -> Result<()> {
-        let storage = queue(partition);
+    /// Reads the notifications that a failed commit has stored beyond the end of the queue.
+    fn leftovers(&self, partition: Partition) -> Result<Scan> {
+        let start = state::key(NUMBERED, self.bounds(partition)?.end).to_vec();
+        let range = KeyRange { start, ..KeyRange::prefix(&[NUMBERED]) };
+        Ok(Scan::new(&Snapshot::latest(), queue(partition), range, Direction::Forward))
+    }
+
+    fn has_leftovers(&self, partition: Partition) -> Result<bool> {
+        Ok(self.leftovers(partition)?.next(self)?.is_some())
+    }
+
+    /// Needs the lock of the queue.
+    fn remove_leftovers(&self, partition: Partition) -> Result<()> {
+        let (mut scan, mut removals) = (self.leftovers(partition)?, Vec::new());
+        while let Some((key, _)) = scan.next(self)? {
+            removals.push((queue(partition), (Bytes::copy_from_slice(key), None)));
+            if removals.len() as u64 == REMOVALS_MAX {
+                self.write_blocks(partition, std::mem::take(&mut removals))?;
+            }
+        }
+        if removals.is_empty() { Ok(()) } else { self.write_blocks(partition, removals) }
+    }
+
+    /// Numbers the pending messages, and removes as many expired ones and `extra_removals`. Needs the lock of the queue.
+    fn append(&self, partition: Partition, pending: &MapBuffer, extra_removals: u64) -> Result<()> {
+        let (storage, mut bounds) = (queue(partition), self.bounds(partition)?);
+        let (time_ms, stored_end) = (self.storage.borrow().wall_ms(), bounds.end);
+        let bytes_max = self.spill.get().map_or(usize::MAX, |spill| spill.memory_bytes / 2).min(ENTRY_BYTES_MAX);
+        let (mut batch, mut bytes) = (Vec::<OwnedChange>::new(), 0);
+        pending.each_change(&KeyRange::prefix(&[PENDING]), |_, message| {
+            if bytes > bytes_max {
+                self.write_blocks(partition, std::mem::take(&mut batch))?;
+                bytes = 0;
+            }
+            let (key, value) = (state::key(NUMBERED, bounds.end), stored(time_ms, message.unwrap_or_default()));
+            (bytes, bounds.end) = (bytes + key.len() + value.len(), bounds.end + 1);
+            batch.push((storage, (Bytes::copy_from_slice(&key), Some(value.into()))));
+            Ok(true)
+        })?;
 
         let write = |key: &[u8], value: Option<&[u8]>| self.buffer.borrow_mut().write(Change { storage, key, value });
-        let (mut bounds, time_ms) = (self.bounds(partition)?, self.storage.borrow().wall_ms());
-        let limit = bounds.first + removals_max;
-        while bounds.first < limit && self.has_expired(partition, bounds)? {
+        let limit = bounds.first + (bounds.end - stored_end + extra_removals).min(REMOVALS_MAX);
+        while bounds.first < limit && self.has_expired(partition, Bounds { end: stored_end, ..bounds })? {
             write(&state::key(NUMBERED, bounds.first), None);
             bounds.first += 1;
         }
-        for message in messages {
-            write(&state::key(NUMBERED, bounds.end), Some(&stored(time_ms, message)));
-            bounds.end += 1;
-        }
+        batch.iter().for_each(|(_, (key, value))| write(key, value.as_deref()));
         write(BOUNDS, Some(&[&[FORMAT][..], &bounds.first.to_be_bytes(), &bounds.end.to_be_bytes()].concat()));
         Ok(())
     }

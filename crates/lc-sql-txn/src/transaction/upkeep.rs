@@ -76,18 +76,19 @@ impl Transaction {
         Ok(bool::decode(self.receive(partition)?.1)?)
     }
 
-    /// False while a transaction may still fill one of the maps, although the main partition has aborted it, or while a
-    /// fold may still write one.
+    /// False while a transaction may still fill one of the maps, although the main partition has aborted it.
     pub(super) fn clear(&self, partition: Partition, maps: &[StorageId]) -> Result<bool> {
         let (earlier, is_main) = (self.locks.borrow().next, partition == Partition::MAIN);
-        if self.access(|storage| storage.has_overlay(partition))?
-            || !is_main
-                && !self.lock_local(partition, state::writer_lock(partition), LockMode::Exclusive, LockWait::NoWait)?
+        if !is_main
+            && !self.lock_local(partition, state::writer_lock(partition), LockMode::Exclusive, LockWait::NoWait)?
         {
             return Ok(false);
         }
         self.release_locks(earlier);
-        maps.iter().try_for_each(|id| self.write_early(partition, Write::Clear(id.in_partition(partition))))?;
+        for storage in maps.iter().map(|id| id.in_partition(partition)) {
+            self.discard_blocks(storage)?;
+            self.write_early(partition, Write::Clear(storage))?;
+        }
         // The marker is in the main partition, so only there does a failover keep it with the rows.
         if is_main { Ok(true) } else { self.await_commits(partition, None).map(|()| true) }
     }

@@ -1,8 +1,9 @@
 //! Delivers notifications. A listener reads the queues on its own node, so it needs no primary and survives a failover.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
-use lc_sql_txn::Partition;
+use lc_sql_txn::{Partition, Waiter};
 use lc_sql_types::{Error, Result, error};
 
 use super::{Session, Status};
@@ -45,6 +46,23 @@ impl Session {
         }
         self.txn.take_primary_fault();
         Ok((has_moved || !found.is_empty()).then_some(found))
+    }
+
+    /// Calls `on_change` at first, and whenever the end of a queue on this node has moved, until the session is ended.
+    pub fn watch_notifications(mut self, interval: Duration, mut on_change: impl FnMut()) {
+        let (process, mut known) = (self.state.process.clone(), None);
+        process.activity.lock().is_hidden = true;
+        while process.check_interrupt().is_ok() {
+            let partitions = readable(&self.txn).unwrap_or_default();
+            let ends = Some(Vec::from_iter(partitions.iter().map(|it| self.txn.end_of_notifications(it).ok())));
+            self.txn.take_primary_fault();
+            if ends != known {
+                known = ends;
+                on_change();
+            }
+            process.park(interval);
+            self.begin_request();
+        }
     }
 
     /// Returns the number of notifications that it has read, for any channel.

@@ -1,7 +1,7 @@
 //! Gives older rows their entries in an index that writers already maintain, in short transactions.
 //!
-//! A batch never waits while it holds locks, so a writer waits for one batch at most. A row that is not free is left
-//! for a transaction of its own.
+//! A batch never waits while it holds locks, so a writer waits for one batch at most. The rows that are not free
+//! are left for a later batch, which waits only for the first of them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,7 +91,8 @@ impl Backfill {
     /// The transaction has locked the table as a writer. `at` is the index's position.
     fn step(&mut self, cx: &mut Context, table: &Arc<Table>, at: usize) -> Result<()> {
         if let Some(id) = self.skipped.pop() {
-            return wait_for_row(cx, table, at, id);
+            wait_for_row(cx, table, at, id)?;
+            return self.retry_skipped(cx, table, at);
         }
         let Some(first) = self.next.take() else { return Ok(()) };
         let (snapshot, index) = (cx.txn.current_in(Partition::of_row(first).into())?, &table.indexes[at]);
@@ -109,6 +110,25 @@ impl Backfill {
             if self.rows_done.is_multiple_of(BATCH_ROWS) || bytes > BATCH_BYTES {
                 self.next = Some(id + 1);
                 break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Adds the skipped rows that are free now. One transaction has often locked all of them.
+    fn retry_skipped(&mut self, cx: &mut Context, table: &Arc<Table>, at: usize) -> Result<()> {
+        let (mut key, mut bytes) = (EntryKey::default(), 0);
+        for id in std::mem::take(&mut self.skipped) {
+            let is_done = bytes <= BATCH_BYTES
+                && row_lock::acquire(cx.txn, &cx.schema, table, id, LockMode::FOR_SHARE, LockWait::NoWait)?
+                && match fetch(cx.txn, &Snapshot::latest(), table, id)? {
+                    Some(row) => add_entry(cx, table, at, (id, &row), &mut key)?,
+                    None => true,
+                };
+            if is_done {
+                bytes += key.all().map(<[u8]>::len).sum::<usize>();
+            } else {
+                self.skipped.push(id);
             }
         }
         Ok(())

@@ -142,7 +142,7 @@ impl DiskSpace {
         }
         // The first part of a copy only empties and hides the destination.
         let begins_copy = next.is_some() && ops.iter().any(|op| matches!(op, Op::Expire { .. }));
-        if begins_copy || !only_remove(ops) { self.refuse_for_space(counters) } else { Ok(()) }
+        if begins_copy || !only_remove(ops) && !is_fold(ops) { self.refuse_for_space(counters) } else { Ok(()) }
     }
 
     /// Records whether the journal could be written, or why it waits.
@@ -193,6 +193,15 @@ fn only_remove(ops: &[Op]) -> bool {
     let may_use_reserve = |op: &Op| op.key().is_some_and(|key| KeyClass::of(key).may_use_reserve());
     ops.iter().all(|op| removes(op) || is_sql_metadata(op) || may_use_reserve(op))
         || ops.iter().all(|op| removes(op) || is_note(op)) && !ops.iter().all(is_note)
+}
+
+/// True if a write moves rows from an overlay into their table. A deletion of one of them needs that first, and SQL starts no
+/// other fold while space is short.
+fn is_fold(ops: &[Op]) -> bool {
+    ops.iter().any(|op| {
+        matches!(op, Op::Remove { .. })
+            && matches!(op.key().and_then(|key| SqlKey::parse(key)), Some((_, SqlKey::OVERLAY)))
+    })
 }
 
 /// Whether an op leaves less data to keep. Its own entry is small, and the journal drops it in time.

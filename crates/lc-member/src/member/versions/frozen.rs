@@ -1,6 +1,6 @@
 //! Versions that are read for long. They get a snapshot of the row table, so later writes need no images for them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 
 use bytes::Bytes;
@@ -17,6 +17,8 @@ pub(super) struct Frozen {
     pub images: Images,
     /// The keys of the maps that have changed since `rows`.
     pub changed: BTreeSet<Vec<u8>>,
+    /// For each map that had changed without images before `rows`, the first version at which it can be read.
+    pub replaced: BTreeMap<Vec<u8>, u64>,
 }
 
 impl Frozen {

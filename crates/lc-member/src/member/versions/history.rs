@@ -100,11 +100,20 @@ impl History {
         self.images.bytes() > bytes && !self.pins.is_empty() && !self.images.can_prune(self.oldest_unfrozen())
     }
 
-    /// Moves those readers to the present rows and images.
+    /// Whether a version before the latest has a reader, and is not frozen.
+    pub(super) fn has_earlier_readers(&self) -> bool {
+        self.oldest_unfrozen() < self.committed
+    }
+
+    pub(super) fn has_readers_of_earlier_schema(&self) -> bool {
+        self.oldest() < self.schema
+    }
+
+    /// Moves the readers of earlier versions to the present rows and images.
     pub(super) fn freeze(&mut self, rows: lc_store::Snapshot) {
         let later = self.images.after(self.committed);
         let (pins, images) = (std::mem::take(&mut self.pins), std::mem::replace(&mut self.images, later));
-        self.frozen.push(Frozen { pins, rows, images, changed: BTreeSet::new() });
+        self.frozen.push(Frozen { pins, rows, images, changed: BTreeSet::new(), replaced: self.replaced.clone() });
     }
 
     /// Takes the frozen versions away from their readers, so that the store can delete their files.
@@ -205,6 +214,7 @@ impl History {
 
     /// The last entry changes a map without keeping its earlier values.
     pub(super) fn replace_map(&mut self, key: &[u8]) {
+        self.frozen.iter_mut().for_each(|frozen| _ = frozen.changed.insert(key.to_vec()));
         self.replaced.insert(key.to_vec(), self.applied);
     }
 
@@ -330,10 +340,12 @@ impl History {
             MapVersion::Exactly(number) => number,
             MapVersion::AtLeast(number) => self.check_anchored(map).map(|()| number.max(self.committed))?,
         };
-        if version < self.first_readable()? || self.replaced.get(map.key).is_some_and(|&first| version < first) {
+        let frozen = self.frozen_with(version);
+        let replaced = frozen.map_or(&self.replaced, |frozen| &frozen.replaced);
+        if version < self.first_readable()? || replaced.get(map.key).is_some_and(|&first| version < first) {
             return Err(MapError::Replaced);
         }
-        let is_kept = version >= self.oldest_unfrozen() || self.frozen_with(version).is_some();
+        let is_kept = version >= self.oldest_unfrozen() || frozen.is_some();
         if is_kept { Ok(version) } else { Err(MapError::TooOld) }
     }
 }

@@ -30,6 +30,10 @@ impl VersionedMaps for Member {
         self.is_sole_writer(key) && self.failover.holds_lease() || self.holds_read_lease(&[key])
     }
 
+    fn is_short_of_space(&self) -> bool {
+        self.space().is_low()
+    }
+
     fn is_pending(&self, table: &str, dot: Dot) -> Result<bool, MapError> {
         history(&self.records, table)?.is_pending(dot)
     }

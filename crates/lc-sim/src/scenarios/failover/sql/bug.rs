@@ -210,6 +210,10 @@ impl Storage for Mistaken {
         self.storage.format()
     }
 
+    fn is_short_of_space(&mut self) -> Result<bool, Fault> {
+        self.storage.is_short_of_space()
+    }
+
     fn place(&mut self, partition: Partition) -> Result<Place, Fault> {
         self.storage.place(partition)
     }

@@ -20,6 +20,11 @@ pub trait Environment {
         true
     }
 
+    /// Whether `hashtext` has its results from before format level 16, instead of PostgreSQL's.
+    fn has_md5_hashes(&self) -> Result<bool> {
+        Ok(false)
+    }
+
     /// A time in microseconds since 1970.
     fn unix_micros(&self, moment: Moment) -> i64;
     /// 64 random bits. They must be unpredictable, because UUIDs are made of them.

@@ -136,11 +136,12 @@ impl Function {
         }
     }
 
-    /// Whether it looks for one text in another or in an array, which needs a deterministic collation.
+    /// Whether it hashes text, or looks for one text in another or in an array. That needs a deterministic collation.
     pub fn searches_text(&self, types: &[Type]) -> bool {
         match (self.signature.name, types) {
             (_, [ty, ..]) if !Collation::applies_to(*ty) => false,
             ("substring", [_, pattern, ..]) => pattern.is_string(),
+            ("hashtext" | "hashtextextended", _) => true,
             ("~~" | "!~~" | "~~*" | "!~~*" | "~" | "!~" | "~*" | "!~*" | "^@" | "@>" | "<@" | "&&", _)
             | ("strpos" | "position" | "replace" | "split_part" | "starts_with" | "string_to_array", _)
             | ("string_to_table" | "array_position" | "array_positions" | "array_remove" | "array_replace", _) => true,

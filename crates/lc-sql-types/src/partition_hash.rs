@@ -1,6 +1,7 @@
-//! The hash that assigns a row to a hash partition.
+//! The hash that assigns a row to a hash partition, and that `hashtext` returns.
 //!
-//! A dump lists each row under its partition, so the numbers must be PostgreSQL's. It uses Bob Jenkins' lookup3 with
+//! A dump lists each row under its partition, and applications store hashes, so the numbers must be PostgreSQL's.
+//! It uses Bob Jenkins' lookup3 with
 //! its own initial state. `tests/sql/cases/partitions.sql` compares the results.
 
 use crate::value::{folded, unpadded};
@@ -57,14 +58,21 @@ fn of_decimal(text: &str) -> u64 {
 }
 
 fn of_bytes(bytes: &[u8]) -> u64 {
+    seeded_hash(bytes, SEED)
+}
+
+/// With the seed 0, the lower half is the hash of 32 bits.
+pub(crate) fn seeded_hash(bytes: &[u8], seed: u64) -> u64 {
     let mut state = [(0x9e37_79b9_u32 + 3_923_095).wrapping_add(bytes.len() as u32); 3];
     let add =
         |state: &mut [u32; 3], words: [u32; 3]| (0..3).for_each(|at| state[at] = state[at].wrapping_add(words[at]));
     let words = |block: &[u8]| {
         [0, 4, 8].map(|start| block.iter().skip(start).take(4).rfold(0, |word, byte| word << 8 | u32::from(*byte)))
     };
-    add(&mut state, [(SEED >> 32) as u32, SEED as u32, 0]);
-    mix(&mut state);
+    if seed != 0 {
+        add(&mut state, [(seed >> 32) as u32, seed as u32, 0]);
+        mix(&mut state);
+    }
     let (blocks, rest) = bytes.as_chunks::<12>();
     let [a, b, c] = words(rest);
     for block in blocks {

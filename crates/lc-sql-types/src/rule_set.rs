@@ -20,6 +20,8 @@ pub enum RuleSet {
     ZoneAbbreviations,
     /// The tokens, stop words and stems of text search.
     TextSearch,
+    /// `hashtext` and `hashtextextended`. Its version applies from format level 16.
+    TextHashes,
 }
 
 impl RuleSet {
@@ -31,6 +33,7 @@ impl RuleSet {
         Self::RegularExpressions,
         Self::ZoneAbbreviations,
         Self::TextSearch,
+        Self::TextHashes,
     ];
 
     /// The name under which indexes store the version.
@@ -42,6 +45,7 @@ impl RuleSet {
             Self::RegularExpressions => "regular expressions",
             Self::ZoneAbbreviations => "time zone abbreviations",
             Self::TextSearch => "text search",
+            Self::TextHashes => "text hashes",
         }
     }
 
@@ -53,7 +57,7 @@ impl RuleSet {
             Self::Unicode => format!("{major}.{minor}.{update}"),
             // A test compares the first number with the library's.
             Self::Collations => concat!("2.4/", icu_collator_data::cldr_tag!()).to_owned(),
-            Self::RegularExpressions | Self::ZoneAbbreviations | Self::TextSearch => "2".to_owned(),
+            Self::RegularExpressions | Self::ZoneAbbreviations | Self::TextSearch | Self::TextHashes => "2".to_owned(),
         }
     }
 
@@ -63,7 +67,7 @@ impl RuleSet {
             Self::TimeZones => "2026f",
             Self::Unicode => "17.0.0",
             Self::Collations | Self::TextSearch => "none",
-            Self::RegularExpressions | Self::ZoneAbbreviations => "1",
+            Self::RegularExpressions | Self::ZoneAbbreviations | Self::TextHashes => "1",
         }
     }
 
@@ -85,6 +89,7 @@ impl RuleSet {
             ) => &[Self::Unicode],
             ("~" | "!~" | "~*" | "!~*" | "substring", [_, Type::TEXT, ..]) | ("similar_to_escape", _) => PATTERNS,
             (_, [Type::REGCONFIG | Type::REGDICTIONARY, ..]) => &[Self::TextSearch, Self::Unicode],
+            ("hashtext" | "hashtextextended", _) => &[Self::TextHashes],
             _ if name.starts_with("regexp_") => PATTERNS,
             _ => &[],
         }

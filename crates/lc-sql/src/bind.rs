@@ -41,6 +41,7 @@ mod security;
 mod select;
 mod stored;
 mod subquery;
+mod system_values;
 mod variables;
 mod view_target;
 mod window;
@@ -56,6 +57,7 @@ pub(crate) use collation::{find_collation, resolve_collation};
 pub(crate) use region::ROUTINES;
 use scope::{Level, Lockable};
 pub(crate) use security::parts_of_policy;
+use system_values::SystemValue;
 pub(crate) use variables::resolve_variable_type;
 pub(crate) use view_target::simple_parts;
 
@@ -133,6 +135,8 @@ pub(crate) struct Binder<'a, 'c> {
     memory: Reservation,
     /// The fields of slots that hold records, where they are known.
     records: BTreeMap<Slot, Fields>,
+    /// The slots whose values come from `xmin` or `ctid`.
+    system_values: BTreeMap<Slot, SystemValue>,
     /// The fields of each whole row that has a [`scope::Range::row`], and the names by which the text selects them.
     written_fields: Vec<(Fields, Fields)>,
     accepts_more_parameters: bool,
@@ -174,6 +178,7 @@ impl<'a, 'c> Binder<'a, 'c> {
             deepest: 0,
             operators: 0,
             records: BTreeMap::new(),
+            system_values: BTreeMap::new(),
             written_fields: vec![],
             accepts_more_parameters,
             untyped: BTreeSet::new(),
@@ -241,6 +246,7 @@ impl<'a, 'c> Binder<'a, 'c> {
     fn slot_for(&mut self, expr: &Expr) -> (Slot, Expr) {
         let slot = self.allocate(1);
         self.records.extend(self.fields_of(expr).map(|fields| (slot, fields)));
+        self.system_values.extend(self.system_value(expr).map(|value| (slot, value)));
         (slot, Expr::slot(slot, expr.ty).with_typmod(expr.typmod).with_collation(expr.collation).at(expr.pos))
     }
 

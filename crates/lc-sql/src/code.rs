@@ -42,11 +42,13 @@ fn within<T>(cx: &mut Context, function: &Function, work: impl FnOnce(Context) -
     let (settings, code) = (&function.settings, &mut cx.session.code);
     let outer = code.definer.clone();
     code.definer = function.is_definer.then(|| function.owner.clone()).or(code.definer.take());
-    let earlier =
-        settings.iter().map(|(name, _)| (name.clone(), cx.session.settings.get(name).unwrap_or_default().to_owned()));
-    let earlier = Vec::from_iter(earlier);
+    let before = cx.session.settings.layers().clone();
     let outcome = cx.session.set_for_function(settings).and_then(|()| guarded(cx, |cx| work(cx.fork())));
     cx.session.code.definer = outer;
+    // A plain `SET` in the function outlasts the call.
+    let undone = settings.iter().filter(|(name, _)| !cx.session.settings.was_set_since(&before, name));
+    let earlier =
+        Vec::from_iter(undone.map(|(name, _)| (name.clone(), before.get(name).unwrap_or_default().to_owned())));
     cx.session.set_for_function(&earlier).and(outcome)
 }
 

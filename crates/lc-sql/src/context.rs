@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lc_sql_txn::{Snapshot, Transaction};
+use lc_sql_txn::{Format, Snapshot, Transaction};
 use lc_sql_types::{EnumLabel, Environment, Fields, Moment, Result, Style, Type, Zone, error};
 
 use crate::memory::Reservation;
@@ -69,6 +69,10 @@ impl Environment for Context<'_> {
 
     fn has_extension(&self, name: &str) -> bool {
         self.schema.extension(name).is_some()
+    }
+
+    fn has_md5_hashes(&self) -> Result<bool> {
+        Ok(self.session.code.routes_by_md5 || self.txn.format()? < Format::Level16)
     }
 
     fn unix_micros(&self, moment: Moment) -> i64 {

@@ -48,6 +48,7 @@ use lc_sql_types::{Error, Result, SqlState, bail};
 pub(crate) use locality::notice_unrestricted_tables;
 pub(crate) use lookup::{lock_tables, vacuum};
 pub(crate) use namespace::{drop_at_commit, drop_temporary};
+pub(crate) use partitioning::rehash::{rehash, tables_with_md5_hashes};
 pub(crate) use region_plan::{RegionPlan, check_first_regions};
 pub(crate) use reindex::repair_index;
 pub(crate) use routine::BodyChecker;

@@ -26,6 +26,9 @@ pub(crate) type Slots = BTreeSet<Slot>;
 
 pub(crate) use lc_sql_types::Fields;
 
+/// From this many alternatives on, an `OR` of equalities becomes a binary search.
+pub(crate) const LOOKUP_TERMS_MIN: usize = 8;
+
 #[derive(Clone, Debug)]
 pub(crate) struct Expr {
     pub op: Op,
@@ -363,6 +366,11 @@ impl Expr {
 
     pub fn calls_stored_code(&self) -> bool {
         self.find(&|part| matches!(part.op, Op::Stored(_))).is_some()
+    }
+
+    /// True for a call of `hashtext` or `hashtextextended`.
+    pub fn is_text_hash(&self) -> bool {
+        matches!(&self.op, Op::Call(callee) if callee.function.signature.name.starts_with("hashtext"))
     }
 
     pub fn is_random_uuid(&self) -> bool {

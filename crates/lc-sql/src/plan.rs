@@ -24,6 +24,7 @@ mod finish;
 mod join;
 mod join_graph;
 mod logic;
+mod lookups;
 mod merge;
 pub(crate) mod node;
 mod order;

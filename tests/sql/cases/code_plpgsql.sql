@@ -137,3 +137,43 @@ SELECT transfer(1, 2, 2);
 ROLLBACK;
 -- refused
 DO $$ BEGIN COMMIT; END $$;
+
+-- Appending to an array variable.
+CREATE FUNCTION appended() RETURNS text LANGUAGE plpgsql AS $$
+DECLARE a int[] := '[0:0]={1}'; copy int[]; short varchar(2)[] := '{a}'; nothing int[];
+BEGIN
+  FOR n IN 1..3 LOOP
+    copy := a;
+    a := array_append(a, n);
+    a := a || cardinality(a);
+    a := a || ARRAY[NULL, 7];
+    a := array_cat(a, nothing);
+  END LOOP;
+  FOR n IN 1..2 LOOP
+    BEGIN short := short || ARRAY['b', repeat('c', n + 1)]::varchar[]; EXCEPTION WHEN string_data_right_truncation THEN NULL; END;
+  END LOOP;
+  FOR n IN 1..2 LOOP
+    nothing := '{1}';
+    nothing := nothing || '{{2}}'::int[];
+  END LOOP;
+  RETURN concat(a, copy, short, nothing);
+END $$;
+SELECT appended();
+
+-- NO SCROLL and the extra checks.
+DO $$ DECLARE c NO SCROLL CURSOR FOR SELECT generate_series(1, 3); n int; BEGIN OPEN c; FETCH c INTO n; FETCH RELATIVE 2 FROM c INTO n; FETCH c INTO n; FETCH c INTO n; END $$;
+DO $$ DECLARE c NO SCROLL CURSOR FOR SELECT generate_series(1, 3); n int; BEGIN OPEN c; FETCH c INTO n; FETCH PRIOR FROM c INTO n; END $$;
+DO $$ DECLARE c refcursor; n int; BEGIN OPEN c NO SCROLL FOR SELECT generate_series(1, 3); MOVE 2 FROM c; FETCH FIRST FROM c INTO n; END $$;
+SET plpgsql.extra_errors = 'all';
+DO $$ DECLARE n int; BEGIN SELECT generate_series(1, 2) INTO n; END $$;
+DO $$ DECLARE n int; BEGIN SELECT 1, 2 INTO n; END $$;
+DO $$ DECLARE n int; BEGIN SELECT 1 WHERE false INTO n; SELECT 1 INTO n; END $$;
+RESET plpgsql.extra_errors;
+
+-- A plain SET outlasts the function that has the same setting, and a function in SQL returns no void value.
+CREATE FUNCTION sets() RETURNS void LANGUAGE plpgsql SET work_mem = '5MB' SET lock_timeout = '5s' AS $$
+BEGIN SET work_mem = '6MB'; SET LOCAL lock_timeout = '6s'; END $$;
+SELECT sets() IS NULL, current_setting('work_mem'), current_setting('lock_timeout');
+CREATE FUNCTION idle() RETURNS void LANGUAGE sql AS 'SELECT 1';
+SELECT idle() IS NULL;
+SET jit_optimize_above_cost = -1;

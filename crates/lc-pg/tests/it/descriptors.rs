@@ -236,3 +236,70 @@ fn the_versions_of_rules_follow_their_libraries() {
     let message = "a library has changed: give its rule set a new version";
     assert!(lock.contains(&format!("name = \"icu_collator\"\nversion = \"{collator}.")), "{message}");
 }
+
+const BUCKETS: &str = "CREATE TABLE t (id int, tenant text) PARTITION BY LIST (bucket(tenant));
+    CREATE TABLE even PARTITION OF t FOR VALUES IN (0);
+    CREATE TABLE odd (tenant text, id int);
+    ALTER TABLE t ATTACH PARTITION odd FOR VALUES IN (1);
+    CREATE INDEX ON t (id);
+    INSERT INTO t SELECT n, 't' || n FROM generate_series(1, 200) n";
+const BUCKET: &str = "CREATE FUNCTION bucket(text) RETURNS int IMMUTABLE LANGUAGE plpgsql
+    AS 'BEGIN RETURN abs(hashtext($1)) % 2; END'";
+
+/// Completes the upgrade, and returns the names of what the primary then rebuilds.
+fn upgrade_to_level_16(database: &mut Database) -> Vec<(u32, String)> {
+    assert_eq!(database.session().unusable_indexes().expect("a list"), []);
+    database.storage.set_format(Format::Level16);
+    database.session().unusable_indexes().expect("a list")
+}
+
+#[test]
+fn hashtext_changes_at_level_16_also_in_a_prepared_statement_and_an_index() {
+    let mut database = Database::new(
+        Format::Level15,
+        "CREATE TABLE t (name text); CREATE INDEX i ON t (hashtext(name));
+         INSERT INTO t SELECT 't' || n FROM generate_series(1, 999) n; PREPARE hash AS SELECT hashtext('t1')",
+    );
+    let (old, query) = (database.rows("EXECUTE hash"), "SELECT name FROM t WHERE hashtext(name) = hashtext('t1')");
+    let [(oid, _)] = upgrade_to_level_16(&mut database)[..] else { panic!("the index is stale") };
+    let new = Database::new(Format::Level16, "SELECT").rows("SELECT hashtext('t1')");
+    assert!(old != new && database.rows("EXECUTE hash") == new);
+    assert_eq!(database.rows(query), json!([["t1"]]));
+    database.session().repair_index(oid).expect("rebuilt");
+    assert!(database.uses_index(query));
+    assert_eq!(database.rows(query), json!([["t1"]]));
+}
+
+#[test]
+fn rows_move_to_the_partitions_of_the_new_hashtext_and_are_found_meanwhile() {
+    let mut database = Database::new(Format::Level15, &format!("{BUCKET}; {BUCKETS}"));
+    database.rows(
+        "CREATE FUNCTION fails() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE ''fired''; END';
+         CREATE TRIGGER never AFTER INSERT OR DELETE ON t FOR EACH ROW EXECUTE FUNCTION fails()",
+    );
+    let [(oid, _)] = upgrade_to_level_16(&mut database)[..] else { panic!("the table has old hashes") };
+    let wanted = Database::new(Format::Level16, &format!("{BUCKET}; {BUCKETS}")).rows("SELECT id FROM odd ORDER BY id");
+    assert_ne!(database.rows("SELECT id FROM odd ORDER BY id"), wanted);
+    assert_eq!(database.rows("SELECT id FROM t WHERE bucket(tenant) = 1 ORDER BY id"), wanted);
+    assert_eq!(database.rows("WITH u AS (UPDATE t SET id = id RETURNING 1) SELECT count(*) FROM u"), json!([["200"]]));
+
+    database.session().repair_index(oid).expect("moved");
+    assert_eq!(database.session().unusable_indexes().expect("a list"), []);
+    assert_eq!(database.rows("SELECT id FROM odd ORDER BY id"), wanted);
+    assert_eq!(
+        database.rows("SELECT count(*) FROM t WHERE id BETWEEN 1 AND 200 AND tenant = 't' || id"),
+        json!([["200"]])
+    );
+}
+
+#[test]
+fn a_table_keeps_the_old_hashtext_while_a_row_would_have_no_partition() {
+    let mut database = Database::new(Format::Level15, &format!("{BUCKET}; {BUCKETS}; DROP TABLE odd"));
+    let rows = database.rows("SELECT id FROM t ORDER BY id");
+    let [(oid, _)] = upgrade_to_level_16(&mut database)[..] else { panic!("the table has old hashes") };
+    assert_eq!(database.session().repair_index(oid).expect_err("no partition").state, SqlState::CHECK_VIOLATION);
+    assert_eq!(database.rows("SELECT id FROM t ORDER BY id"), rows);
+    database.rows("CREATE TABLE rest PARTITION OF t DEFAULT");
+    database.session().repair_index(oid).expect("moved");
+    assert_eq!(database.rows("SELECT id FROM t ORDER BY id"), rows);
+}

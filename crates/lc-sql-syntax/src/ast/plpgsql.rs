@@ -24,6 +24,8 @@ pub struct Code {
     /// It has DDL or `EXECUTE`.
     pub may_change_schema: bool,
     pub opens_cursor: bool,
+    /// The first declared variable that hides another of the same name.
+    pub shadowing: Option<String>,
 }
 
 /// What a name means that is both a column and a variable.
@@ -52,6 +54,8 @@ pub struct Declared {
     pub not_null: bool,
     /// The parameters and the query of a bound cursor.
     pub cursor: Option<(Vec<Variable>, Source)>,
+    /// `NO SCROLL`, for a bound cursor.
+    pub is_forward_only: bool,
 }
 
 /// A statement, or an expression in the form of a query.
@@ -169,6 +173,8 @@ pub struct Open {
     /// `None` for a bound cursor.
     pub source: Option<Source>,
     pub arguments: Vec<(Variable, Sql)>,
+    /// `NO SCROLL`, here or in the cursor's declaration.
+    pub is_forward_only: bool,
 }
 
 /// Without any part, it raises the error again that a handler has caught.

@@ -110,7 +110,14 @@ impl Parser<'_> {
     /// A variable that the statement declares by itself, such as that of a loop.
     fn declare_variable(&mut self, name: String, label: Option<&String>, ty: VariableType) -> Variable {
         let variable = self.code.given + self.code.code.variables.len();
-        let declared = Declared { ty, scope: self.code.scope, is_constant: false, not_null: false, cursor: None };
+        let declared = Declared {
+            ty,
+            scope: self.code.scope,
+            is_constant: false,
+            not_null: false,
+            cursor: None,
+            is_forward_only: false,
+        };
         self.code.code.variables.push(declared);
         self.add_name(name, label.map_or("", |label| label), variable);
         variable
@@ -284,7 +291,12 @@ impl Parser<'_> {
     fn declaration(&mut self, label: Option<&String>, first: usize) -> Result<Option<(Variable, Option<Sql>)>> {
         let (pos, name) = (self.pos(), self.label()?);
         let in_scope = std::iter::successors(self.code.scope, |at| self.code.code.names[*at].outer);
-        if in_scope.take_while(|at| *at >= first).any(|at| self.code.code.names[at].name == name) {
+        let hidden = in_scope.filter(|at| self.code.code.names[*at].name == name).max();
+        if hidden.is_some() {
+            self.code.code.shadowing.get_or_insert_with(|| name.clone());
+        }
+        let is_forward_only = self.sees("no");
+        if hidden.is_some_and(|at| at >= first) {
             return Err(syntax_error(format!("duplicate declaration of \"{name}\""), pos));
         } else if self.eat("alias for") {
             let variable = self.variable()?;
@@ -303,7 +315,7 @@ impl Parser<'_> {
             self.declared(variable)
                 .into_iter()
                 .zip([(parameters, query)])
-                .for_each(|(it, cursor)| it.cursor = Some(cursor));
+                .for_each(|(it, cursor)| (it.cursor, it.is_forward_only) = (Some(cursor), is_forward_only));
             return Ok(Some((variable, None)));
         }
         let (is_constant, ty) = (self.eat("constant"), self.variable_type()?);

@@ -7,6 +7,7 @@ use sha2::{Digest, Sha224, Sha256, Sha384, Sha512};
 
 use super::strings::{join, overlay_range, substring_range};
 use super::{Call, Definition, checked_text, count, ok, scalar};
+use crate::partition_hash::seeded_hash;
 use crate::text::{bytea, is_space};
 use crate::value::check_size;
 use crate::{Encoding, Result, Value};
@@ -63,8 +64,8 @@ pub(super) const TABLE: &[Definition] = &[
     scalar("sha256", "(bytea) bytea", |_, a| ok(&Sha256::digest(a[0].as_bytes()?)[..])),
     scalar("sha384", "(bytea) bytea", |_, a| ok(&Sha384::digest(a[0].as_bytes()?)[..])),
     scalar("sha512", "(bytea) bytea", |_, a| ok(&Sha512::digest(a[0].as_bytes()?)[..])),
-    scalar("hashtext", "(text) int4", |_, a| ok(hash(a[0].as_str()?, 0) as i32)),
-    scalar("hashtextextended", "(text, int8) int8", |_, a| ok(hash(a[0].as_str()?, a[1].as_int()?))),
+    scalar("hashtext", "(text) int4", |c, a| ok(hash(c, a[0].as_str()?, 0)? as i32)),
+    scalar("hashtextextended", "(text, int8) int8", |c, a| ok(hash(c, a[0].as_str()?, a[1].as_int()?)?)),
     scalar("gen_random_uuid", "() uuid", |c, _| {
         let (versioned, with_variant) = (c.env.random() & !0xf000 | 0x4000, c.env.random() >> 2 | 1 << 63);
         Ok(Value::Uuid((u128::from(versioned) << 64 | u128::from(with_variant)).to_be_bytes()))
@@ -101,9 +102,12 @@ fn index(args: &[Value], per_byte: i64) -> Result<usize> {
     Ok((index / per_byte) as usize)
 }
 
-/// Applications use this to name advisory locks. The numbers are not PostgreSQL's, which it does not document.
-fn hash(text: &str, seed: i64) -> i64 {
-    u128::from_le_bytes(Md5::new_with_prefix(seed.to_le_bytes()).chain_update(text).finalize().into()) as i64
+fn hash(call: &Call, text: &str, seed: i64) -> Result<i64> {
+    Ok(if call.env.has_md5_hashes()? {
+        u128::from_le_bytes(Md5::new_with_prefix(seed.to_le_bytes()).chain_update(text).finalize().into()) as i64
+    } else {
+        seeded_hash(text.as_bytes(), seed.cast_unsigned()).cast_signed()
+    })
 }
 
 fn encode(_: &Call, args: &[Value]) -> Result<Value> {

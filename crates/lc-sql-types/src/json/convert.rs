@@ -84,13 +84,14 @@ pub fn json_to_fields(
 fn to_fields(object: Document, fields: &[(String, Type)], base: &[Value], env: &dyn Environment) -> Result<Vec<Value>> {
     let members = object.children("object")?;
     let field = |(at, (name, ty)): (usize, &(String, Type))| match members.iter().rfind(|(key, _)| key == name) {
-        Some((_, member)) => to_sql(*member, *ty, env),
+        Some((_, member)) => to_sql(*member, *ty, base.get(at), env),
         None => Ok(base.get(at).cloned().into()),
     };
     fields.iter().enumerate().map(field).collect()
 }
 
-fn to_sql(document: Document, ty: Type, env: &dyn Environment) -> Result<Value> {
+/// A row takes the fields that the document lacks from `base`.
+fn to_sql(document: Document, ty: Type, base: Option<&Value>, env: &dyn Environment) -> Result<Value> {
     match (document.kind(), ty) {
         ("null", _) => Ok(Value::Null),
         (_, Type::JSON | Type::JSONB) => Value::from_text(&document.to_json_text()?, ty, env),
@@ -98,7 +99,8 @@ fn to_sql(document: Document, ty: Type, env: &dyn Environment) -> Result<Value> 
             let items = document.children("array")?;
             let is_nested =
                 !matches!(ty.base(), Type::JSON | Type::JSONB) && items.iter().any(|it| it.1.kind() == "array");
-            let values = items.into_iter().map(|(_, item)| to_sql(item, if is_nested { ty } else { ty.base() }, env));
+            let values =
+                items.into_iter().map(|(_, item)| to_sql(item, if is_nested { ty } else { ty.base() }, None, env));
             if is_nested {
                 Array::stack(&values.collect::<Result<Vec<_>>>()?)
             } else {
@@ -107,7 +109,8 @@ fn to_sql(document: Document, ty: Type, env: &dyn Environment) -> Result<Value> 
         }
         ("object", _) if ty.is_row() => {
             let fields = env.fields(ty)?;
-            Value::record(fields.clone(), to_fields(document, &fields, &[], env)?)
+            let base = base.and_then(|it| it.as_record().ok()).map_or(&[][..], |it| &it.values);
+            Value::record(fields.clone(), to_fields(document, &fields, base, env)?)
         }
         _ => Value::from_text(document.to_text()?.as_str()?, ty, env),
     }

@@ -240,6 +240,7 @@ impl<'a> Parts<'a> {
             ([], None) => return Ok(self.days),
             _ if self.days.is_some() => return Err(Invalid::Syntax),
             ([year, day], Some(month)) if year.len() > 2 => self.civil(year, month, day)?,
+            ([year, day], Some(month)) if env.style().year_first && day.len() <= 2 => self.civil(year, month, day)?,
             ([day, year], Some(month)) => self.civil(year, month, day)?,
             ([year, day], None) if year.len() > 2 && day.len() == 3 && (1..=366).contains(&number(day)?) => {
                 self.civil(year, 1, "1")? + number(day)? - 1

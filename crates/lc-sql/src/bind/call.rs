@@ -103,6 +103,12 @@ impl Binder<'_, '_> {
         let (name, is_stored) = (&*call.name.name, self.is_stored || !self.views.is_empty());
         let resolved = Callable::resolve(self.cx, call, args.iter().map(|arg| arg.ty).collect(), is_stored);
         let Resolved { function: callable, args: types, result } = match (resolved, &args[..]) {
+            // A row's column can be selected like a function.
+            (Err(error), [arg]) if arg.ty.is_row() && call.name.schema.is_none() => {
+                self.fields_of(arg).filter(|fields| fields.iter().any(|field| field.0 == name)).ok_or(error)?;
+                refuse_aggregate_syntax(call)?;
+                return self.field(args.remove(0), name);
+            }
             (Err(error), [arg]) if is_built_in(&call.name) => {
                 // A type's name can be called like a function.
                 let ty =
@@ -170,6 +176,7 @@ impl Binder<'_, '_> {
 
     fn aggregate(&mut self, call: &ast::Call, callee: Callee, mut args: Vec<Expr>, result: Type) -> Result<Expr> {
         let name = &call.name.name;
+        args.iter().filter(|_| name == "min" || name == "max").try_for_each(|arg| self.check_sorting(arg))?;
         match (matches!(callee.function.body, Body::OrderedSet(_)), call.within_group) {
             (true, _) if call.order_by.len() != 1 || !call.within_group => {
                 bail!(WRONG_OBJECT_TYPE, "WITHIN GROUP with one key is required for ordered-set aggregate {name}")

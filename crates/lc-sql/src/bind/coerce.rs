@@ -9,6 +9,7 @@ use lc_sql_types::{
 
 use super::Binder;
 use super::collation::check_explicit;
+use super::system_values::SystemValue;
 use crate::context::Context;
 use crate::expr::{Derivation, Expr, Op};
 use crate::schema::{Declared, PG_CATALOG};
@@ -89,6 +90,14 @@ fn apply_typmod(expr: Expr, typmod: i32, explicit: bool) -> Expr {
     checked.with_typmod(typmod)
 }
 
+/// Makes values fit the constraints of a domain or a composite type. Only with `explicit` are long strings cut.
+pub(super) fn conforming(expr: Expr, declared: Declared, explicit: bool) -> Expr {
+    match declared.has_constraints() {
+        true => Expr::new(Op::Conform { declared, explicit }, vec![expr], declared.ty).with_typmod(declared.typmod),
+        false => expr,
+    }
+}
+
 impl Binder<'_, '_> {
     pub(super) fn parameter(&mut self, number: u32, pos: u32) -> Result<Expr> {
         if self.names.is_some() && (1..=self.parameters.len()).contains(&(number as usize)) {
@@ -133,6 +142,9 @@ impl Binder<'_, '_> {
                 self.untyped.remove(&(expr.pos, index));
                 Ok(Expr { ty: to, ..expr })
             }
+            _ if to == Type::POINT && self.system_value(&expr) == Some(SystemValue::RowId) => {
+                Err(SystemValue::RowId.misuse())
+            }
             (_, from) => match Cast::find(from, to) {
                 Some(cast) => Ok(Expr::new(Op::Cast { cast, explicit }, vec![expr], to)),
                 None => bail!(CANNOT_COERCE, "cannot cast type {} to {}", self.type_name(from), self.type_name(to)),
@@ -154,11 +166,11 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn cast_to_declared(&mut self, expr: Expr, declared: Declared, pos: u32) -> Result<Expr> {
-        let cast = self.cast(expr, (declared.ty, declared.typmod), pos)?;
-        if !declared.has_constraints() {
-            return Ok(cast);
-        }
-        Ok(Expr::new(Op::Conform { declared, explicit: true }, vec![cast], declared.ty).with_typmod(declared.typmod))
+        // The text of a row, or of an array of a domain, is input for each field or element. Input is never cut short.
+        let has_parts = declared.ty.base().is_row() || declared.domain.is_some_and(Type::is_array);
+        let is_input = has_parts && (expr.ty == Type::UNKNOWN || expr.ty.is_string());
+        let cast = self.cast(expr, (declared.ty, if is_input { -1 } else { declared.typmod }), pos)?;
+        Ok(conforming(cast, declared, !is_input))
     }
 
     fn literal_as(&mut self, text: &str, ty: Type, typmod: i32, pos: u32) -> Result<Expr> {
@@ -230,7 +242,7 @@ impl Binder<'_, '_> {
             return Err(error!(UNDEFINED_FUNCTION, "could not identify an {operator} operator for type {}", expr.ty)
                 .at(expr.pos));
         }
-        Ok(())
+        if operator == "ordering" { self.check_sorting(expr) } else { Ok(()) }
     }
 
     /// Converts the alternatives of a construct to their common type, and returns it with their common modifier.

@@ -6,11 +6,13 @@ use std::sync::Arc;
 use lc_sql_syntax::ast::{self, ExprKind, FromItem, JoinCondition, JoinKind};
 use lc_sql_types::{Result, Type, bail, error};
 
+use super::coerce::conforming;
 use super::expr::refuse_sets;
 use super::scope::Range;
-use super::{Binder, Output, Relation, resolve_type};
+use super::{Binder, Output, Relation, resolve_declared, resolve_type};
 use crate::expr::{Clause, Expr, Fields, Op, Slot, Slots};
 use crate::plan::node::{Functions, Node, Step};
+use crate::schema::{Oid, View};
 
 /// Removes the column that `USING` names from one side of a join.
 fn take_common(columns: &mut Vec<Output>, name: &str, side: &str) -> Result<Output> {
@@ -75,7 +77,7 @@ impl Binder<'_, '_> {
 
     fn functions(&mut self, from: &ast::FromFunction) -> Result<(Node, Range)> {
         let mut functions = Functions { calls: vec![], ordinality: None };
-        let (mut columns, mut values) = (Vec::new(), Vec::new());
+        let (mut columns, mut records, mut values) = (Vec::new(), Vec::new(), Vec::new());
         for written in &from.calls {
             let (mut call, defined) =
                 self.in_clause(Clause::FromFunction, |binder| binder.table_function(written, from))?;
@@ -98,20 +100,22 @@ impl Binder<'_, '_> {
             let mut record = results[0].expr.clone();
             if let Some(mut wrapper) = wrapper {
                 wrapper.replace(&mut |part| part.returns_set().then(|| record.clone()));
-                values.push(self.extract(&mut wrapper));
+                records.push(self.extract(&mut wrapper));
                 record = wrapper;
             } else if let Some(fields) = defined {
                 record = Expr::new(Op::JsonRecord(fields), vec![record], Type::RECORD);
-                values.push(self.extract(&mut record));
+                records.push(self.extract(&mut record));
             }
             let Some(fields) = self.fields_of(&record).filter(|_| record.ty.is_row() && results.len() == 1) else {
                 columns.extend(results);
                 continue;
             };
             for (index, (name, ty)) in fields.iter().enumerate() {
+                let Some(name) = self.field_name_in_view(record.ty, index, name) else { continue };
                 let mut field = self.field_at(record.clone(), index, *ty);
                 if let Some(written) = from.column_types.get(index) {
-                    field = self.assign(field, resolve_type(self.cx, written)?, None)?;
+                    let declared = resolve_declared(self.cx, written)?;
+                    field = conforming(self.assign(field, (declared.ty, declared.typmod), None)?, declared, false);
                 }
                 values.push(self.extract(&mut field));
                 columns.push(Output::new(name, field));
@@ -120,12 +124,19 @@ impl Binder<'_, '_> {
         functions.ordinality = from.ordinality.then(|| self.allocate(1));
         columns.extend(functions.ordinality.map(|slot| Output::new("ordinality", Expr::slot(slot, Type::INT8))));
         let range = Range {
-            scalar: columns.len() == 1 && values.is_empty(),
+            scalar: columns.len() == 1 && values.is_empty() && records.is_empty(),
             ..Range::new(from.calls[0].column_name(), columns)
         };
-        let (records, fields) =
-            values.into_iter().partition(|(_, value)| matches!(value.op, Op::JsonRecord(_) | Op::Conform { .. }));
-        Ok((Node::default().then(Step::Functions(functions)).map(records).map(fields), range))
+        Ok((Node::default().then(Step::Functions(functions)).map(records).map(values), range))
+    }
+
+    /// Within a view, a row type has the fields that it had when the view was created. `None` for a later one.
+    fn field_name_in_view(&self, row: Type, index: usize, name: &str) -> Option<String> {
+        let knows = |(view, oid): &(&Arc<View>, Oid)| view.sources.iter().any(|source| source.relation == *oid);
+        match (self.views.last().zip(row.definition()).filter(knows), self.cx.schema.attributes(row).nth(index)) {
+            (Some((view, oid)), Some(column)) => view.source_name(oid, column.id).map(str::to_owned),
+            _ => Some(name.to_owned()),
+        }
     }
 
     fn defined_columns(&self, written: &ast::Expr, from: &ast::FromFunction) -> Result<Fields> {

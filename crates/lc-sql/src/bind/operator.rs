@@ -7,7 +7,7 @@ use super::Binder;
 use super::call::at_call;
 use super::collation::take_equality;
 use super::expr::array_of;
-use crate::expr::{Callee, Expr, Op};
+use crate::expr::{Callee, Expr, LOOKUP_TERMS_MIN, Op};
 
 /// Row constructors are compared field by field, with SQL's rules for NULL. Other records are compared as values.
 pub(super) fn is_row(expr: &ast::Expr) -> bool {
@@ -38,6 +38,11 @@ impl Binder<'_, '_> {
     }
 
     pub(super) fn operator(&mut self, symbol: &str, args: Vec<Expr>, pos: u32) -> Result<Expr> {
+        let call = self.call_or_comparison(symbol, args, pos)?;
+        self.checked_operator(symbol, call, pos)
+    }
+
+    fn call_or_comparison(&mut self, symbol: &str, args: Vec<Expr>, pos: u32) -> Result<Expr> {
         let call = self.apply_operator(symbol, args, pos, Op::Call)?;
         let Op::Call(Callee { function, collation, .. }) = call.op else { return Ok(call) };
         let Some(comparison) = function.comparison() else { return Ok(call) };
@@ -159,6 +164,9 @@ impl Binder<'_, '_> {
 
     /// The items that read no column become one array if they have a common type. The others are compared one by one.
     pub(super) fn in_list(&mut self, operand: &ast::Expr, list: &[ast::Expr], negated: bool, pos: u32) -> Result<Expr> {
+        if negated && is_row(operand) && list.len() >= LOOKUP_TERMS_MIN {
+            return Ok(self.in_list(operand, list, false, pos)?.negated_if(true));
+        }
         let (symbol, quantifier, connective) =
             if negated { ("<>", Quantifier::All, Op::And) } else { ("=", Quantifier::Any, Op::Or) };
         let (left, mut items) = (self.expr(operand)?, self.exprs(list)?);

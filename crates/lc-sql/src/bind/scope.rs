@@ -7,7 +7,7 @@ use lc_sql_syntax::ast;
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::cte::Cte;
-use super::{Binder, Output};
+use super::{Binder, Output, SystemValue};
 use crate::access::Privileges;
 use crate::expr::{Clause, Expr, Fields, Op, Slot};
 use crate::plan::node::{AggregateCall, Window};
@@ -286,6 +286,7 @@ impl Binder<'_, '_> {
         // No grant can name column 0, so this needs the privilege on the whole table.
         relation.into_iter().for_each(|relation| self.need_column((relation, 0), Privileges::SELECT));
         let (_, expr) = found.ok_or_else(|| Error::unsupported(format!("system column \"{name}\" in this place")))?;
+        self.system_values.extend(expr.as_slot().filter(|_| name == "ctid").map(|slot| (slot, SystemValue::RowId)));
         Ok(Output::new(name, expr))
     }
 

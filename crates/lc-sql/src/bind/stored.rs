@@ -6,6 +6,7 @@ use lc_sql_syntax::ast::{self, ParameterMode};
 use lc_sql_types::{Result, Type, Volatility, bail, error};
 
 use super::call::refuse_aggregate_syntax;
+use super::coerce::conforming;
 use super::expr::record;
 use super::{Binder, Output, Relation};
 use crate::callable::Callable;
@@ -147,6 +148,6 @@ impl Binder<'_, '_> {
             source = self.built_in(&format!("{json}_array_elements"), vec![source])?;
         }
         let ty = base.ty;
-        self.cast_to_declared(Expr::new(Op::JsonRecord(fields), vec![source, base], ty), ty.into(), 0)
+        Ok(conforming(Expr::new(Op::JsonRecord(fields), vec![source, base], ty), ty.into(), false))
     }
 }

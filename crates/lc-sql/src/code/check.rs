@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::plpgsql::{Action, Source};
-use lc_sql_types::{Result, Type};
+use lc_sql_types::{Result, Type, bail};
 
 use super::compiled::Compiled;
 use super::frame::Frame;
@@ -16,6 +16,11 @@ use crate::stored::StoredCall;
 impl BodyChecker for Context<'_> {
     fn check_body(&mut self, function: &Arc<Function>) -> Result<Option<Arc<Plan>>> {
         let code = function.code(self.session)?;
+        if let Some(name) =
+            code.shadowing.as_ref().filter(|_| self.session.settings.has_extra_error("shadowed_variables"))
+        {
+            bail!(DUPLICATE_ALIAS, "variable \"{name}\" shadows a previously defined variable");
+        }
         if function.types().any(|it| it.ty.is_polymorphic())
             || function.result.ty == Type::TRIGGER
             || function.is_aggregate()

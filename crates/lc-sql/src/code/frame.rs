@@ -189,17 +189,9 @@ impl<'a, 'c> Frame<'a, 'c> {
     fn assign_part(&mut self, variable: Variable, path: &[Part], value: Typed) -> Result<()> {
         let declared = self.compiled.variables[variable];
         if let ([Part::Element(subscripts)], true, None) = (path, declared.ty.is_array(), declared.domain) {
-            // In place, so that filling an array takes linear time.
             let subscripts = self.subscripts(subscripts, false)?;
             let item = convert(&mut self.cx, value, Declared { ty: declared.ty.base(), ..declared })?;
-            let (array, added) = (&mut self.vars.parameters[variable], item.memory_bytes());
-            let measure = |array: &Value| {
-                array.as_array().map_or((0, 0), |it| (it.items.len(), it.get(&subscripts).memory_bytes()))
-            };
-            let (length, removed) = measure(array);
-            Array::assign(array, &subscripts, item)?;
-            let gap = (measure(array).0 - length) * size_of::<Value>();
-            return self.count(variable, |size| (size + gap + added).saturating_sub(removed));
+            return self.set_element(variable, &subscripts, item);
         }
         let whole = match (self.vars.parameters[variable].clone(), self.shape(variable)) {
             (Value::Null, (Type::RECORD, None)) => {
@@ -211,6 +203,17 @@ impl<'a, 'c> Frame<'a, 'c> {
         let whole =
             self.with_part(self.name_of(variable), (whole, Declared { domain: None, ..declared }), path, value)?;
         self.set(variable, (whole, declared.ty))
+    }
+
+    /// Changes an array variable in place, so that filling it takes linear time.
+    pub fn set_element(&mut self, variable: Variable, subscripts: &[Value], item: Value) -> Result<()> {
+        let (array, added) = (&mut self.vars.parameters[variable], item.memory_bytes());
+        let measure =
+            |array: &Value| array.as_array().map_or((0, 0), |it| (it.items.len(), it.get(subscripts).memory_bytes()));
+        let (length, removed) = measure(array);
+        Array::assign(array, subscripts, item)?;
+        let gap = (measure(array).0 - length) * size_of::<Value>();
+        self.count(variable, |size| (size + gap + added).saturating_sub(removed))
     }
 
     /// A container of which one part is replaced.
@@ -265,6 +268,11 @@ impl<'a, 'c> Frame<'a, 'c> {
         {
             let values = row.map_or_else(|| vec![Value::Null; fields.len()], <[_]>::to_vec);
             return self.set(*variable, (Value::record(fields.clone(), values)?, Type::RECORD));
+        }
+        if row.is_some_and(|row| row.len() != targets.len())
+            && self.cx.session.settings.has_extra_error("strict_multi_assignment")
+        {
+            bail!(DATATYPE_MISMATCH, "number of source and target fields in assignment does not match");
         }
         let mut sources = row.unwrap_or_default().iter().cloned().zip(fields.iter().map(|it| it.1));
         targets.iter().try_for_each(|target| self.assign(target, sources.next().unwrap_or((Value::Null, Type::TEXT))))

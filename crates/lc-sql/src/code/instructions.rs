@@ -88,7 +88,7 @@ impl<'a> Frame<'a, '_> {
 
     fn run_sql_function(&mut self) -> Result<Value> {
         let (call, body) = (self.call, &self.compiled.code.body);
-        let mut result = if call.result.ty == Type::VOID { Value::text("") } else { Value::Null };
+        let mut result = Value::Null;
         for Instruction { line, action, .. } in body {
             let Action::Run(Source::Static(sql), _) = action else { continue };
             let is_result = *line as usize == body.len() && call.result.ty != Type::VOID;
@@ -107,7 +107,13 @@ impl<'a> Frame<'a, '_> {
                         frame.row_to_result(fields, row).and_then(|it| frame.add_row(it)).map(|()| true)
                     }
                     true => frame.row_to_result(fields, row).map(|value| result = value).map(|()| false),
-                    false => Ok(true),
+                    false => {
+                        // PostgreSQL inlines a function that only calls another one, and so returns that one's void value.
+                        if let ([_], [(_, Type::VOID)]) = (&body[..], &fields[..]) {
+                            result = row[0].clone();
+                        }
+                        Ok(true)
+                    }
                 })?;
                 if is_result {
                     self.check_result(done.plan.as_ref().and_then(|it| it.columns.as_deref()))
@@ -158,6 +164,7 @@ impl<'a> Frame<'a, '_> {
 
     fn run_one(&mut self, Instruction { label, action, .. }: &'a Instruction) -> Result<Flow<'a>> {
         match action {
+            Action::Assign(target, sql) if self.append_in_place(target, sql)? => {}
             Action::Assign(target, sql) => self.evaluate(sql).and_then(|value| self.assign(target, value))?,
             Action::Block(block) => return self.run_block(block),
             Action::If(branches, otherwise) => {
@@ -247,7 +254,7 @@ impl<'a> Frame<'a, '_> {
 
     fn run_into(&mut self, source: &Source, into: Option<&Into>) -> Result<()> {
         let (mut first, is_static) = (None, matches!(source, Source::Static(_)));
-        let reads_all = into.is_none_or(|it| it.is_strict);
+        let reads_all = into.is_none_or(|it| it.is_strict || self.cx.session.settings.has_extra_error("too_many_rows"));
         let mut done = self.run_source(source, &mut |_, _, row| {
             let is_second = first.is_some();
             first.get_or_insert_with(|| row.to_vec());
@@ -259,7 +266,7 @@ impl<'a> Frame<'a, '_> {
             (Some(Into { is_strict: true, .. }), _) if first.is_none() => {
                 bail!(NO_DATA_FOUND, "query returned no rows")
             }
-            (Some(into), _) if done.count > 1 && (into.is_strict || is_static) => {
+            (Some(_), _) if done.count > 1 && (reads_all || is_static) => {
                 bail!(TOO_MANY_ROWS, "query returned more than one row")
             }
             (Some(into), Some(fields)) => self.assign_row(&into.targets, &fields, first.as_deref())?,

@@ -18,7 +18,14 @@ type Body<'a> = (Option<&'a String>, &'a [Instruction]);
 impl From<Collected> for CodeCursor {
     fn from(Collected { done, rows }: Collected) -> CodeCursor {
         let columns = done.plan.iter().flat_map(|plan| plan.columns.iter().flatten().cloned()).collect();
-        CodeCursor { columns, fields: done.fields.unwrap_or_default(), rows, sources: Partitions::NONE, position: 0 }
+        CodeCursor {
+            columns,
+            fields: done.fields.unwrap_or_default(),
+            rows,
+            sources: Partitions::NONE,
+            position: 0,
+            is_forward_only: false,
+        }
     }
 }
 
@@ -32,6 +39,11 @@ impl CodeCursor {
             Absolute(number @ ..0) => end.saturating_add(number),
             Absolute(number) => number,
         };
+        let stays_outside = wanted == before && (before == 0 || before == end);
+        if self.is_forward_only && (wanted <= before && !stays_outside || matches!(direction, Absolute(..0))) {
+            return Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "cursor can only scan forward")
+                .with_hint("Declare it with SCROLL option to enable backward scan."));
+        }
         self.position = wanted.clamp(0, end);
         let row = (1..end)
             .contains(&self.position)
@@ -138,13 +150,13 @@ impl<'a> Frame<'a, '_> {
         })
     }
 
-    fn rows_of(&mut self, Open { cursor, source, arguments }: &Open) -> Result<CodeCursor> {
+    fn rows_of(&mut self, Open { cursor, source, arguments, is_forward_only }: &Open) -> Result<CodeCursor> {
         for (variable, sql) in arguments {
             self.evaluate(sql).and_then(|value| self.set(*variable, value))?;
         }
         let bound = self.declaration(*cursor).and_then(|it| it.cursor.as_ref()).map(|(_, query)| query);
         let source = source.as_ref().or(bound).ok_or_else(|| Error::internal("a cursor has no query"))?;
-        self.collect(source).map(CodeCursor::from)
+        Ok(CodeCursor { is_forward_only: *is_forward_only, ..self.collect(source)?.into() })
     }
 
     pub fn open(&mut self, open: &Open) -> Result<()> {

@@ -3,16 +3,17 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::plpgsql::{Scope, Source, Sql};
+use lc_sql_syntax::ast::plpgsql::{Scope, Source, Sql, Target};
 use lc_sql_syntax::ast::{Ddl, Statement};
 use lc_sql_txn::Snapshot;
-use lc_sql_types::{Error, Fields, Result, Type, Value, Volatility, bail};
+use lc_sql_types::{Call, Error, Fields, Result, Type, Value, Volatility, bail};
 
 use super::compiled::Site;
 use super::frame::{Frame, Typed, convert, fields_of};
 use super::nested;
 use crate::exec::Machine;
-use crate::schema::clip;
+use crate::expr::{Expr, Op};
+use crate::schema::{Declared, clip};
 use crate::state::{Attempt, Names, StoredRows, Variable};
 use crate::statement::{Command, Execution, Plan};
 
@@ -145,14 +146,54 @@ impl<'a, 'c> Frame<'a, 'c> {
         else {
             return Ok(None);
         };
-        let m = &mut Machine {
-            cx: &mut self.cx,
-            snapshot: &Snapshot::latest(),
-            subplans: &[],
-            vars: &mut self.vars,
-            row: &[],
+        self.compute(expr).map(|value| Some((value, expr.ty)))
+    }
+
+    #[inline]
+    fn compute(&mut self, expr: &Expr) -> Result<Value> {
+        Machine { cx: &mut self.cx, snapshot: &Snapshot::latest(), subplans: &[], vars: &mut self.vars, row: &[] }
+            .eval(expr)
+    }
+
+    /// Runs `a := a || x` and `a := array_append(a, x)` without copying `a`. False for any other assignment.
+    #[inline]
+    pub fn append_in_place(&mut self, &Target { variable, ref path }: &Target, sql: &Sql) -> Result<bool> {
+        let declared = self.compiled.variables[variable];
+        let upper = match &self.vars.parameters[variable] {
+            Value::Array(array) if !array.items.is_empty() && array.inner.is_empty() && path.is_empty() => {
+                array.upper()
+            }
+            _ => return Ok(false),
         };
-        m.eval(expr).map(|value| Some((value, expr.ty)))
+        let site =
+            self.compiled.sites[sql.id].borrow().clone().filter(|site| site.is_expression && self.is_valid(site));
+        let Some(Expr { op: Op::Call(callee), args, ty, .. }) = site.as_ref().and_then(|site| site.plan.only_output())
+        else {
+            return Ok(false);
+        };
+        let is_append = matches!(callee.function.signature.name, "||" | "array_append" | "array_cat");
+        if !is_append || args[0].op != Op::Parameter(variable) || *ty != declared.ty || declared.domain.is_some() {
+            return Ok(false);
+        }
+        let items = match self.compute(&args[1])? {
+            item if !callee.types[1].is_array() => vec![item],
+            Value::Array(more) if more.inner.is_empty() => more.items.clone(),
+            Value::Null => Vec::new(),
+            other => {
+                // An array of several dimensions needs the general rules.
+                let call = Call { env: &self.cx, types: &callee.types, result: *ty, collation: callee.collation };
+                let whole = callee.function.call(&call, &[self.vars.parameters[variable].clone(), other])?;
+                return self.set(variable, (whole, *ty)).map(|()| true);
+            }
+        };
+        let element = Declared { ty: ty.base(), ..declared };
+        let items: Vec<_> =
+            items.into_iter().map(|item| convert(&mut self.cx, (item, element.ty), element)).collect::<Result<_>>()?;
+        items
+            .into_iter()
+            .zip(upper + 1..)
+            .try_for_each(|(item, at)| self.set_element(variable, &[Value::Int(at)], item))?;
+        Ok(true)
     }
 
     fn evaluate_query(&mut self, sql: &Sql) -> Result<Typed> {

@@ -157,7 +157,9 @@ pub(super) fn define_default(cx: &mut Context, table: &mut Table, at: usize, def
 }
 
 pub(super) fn default(cx: &mut Context, column: &Column, expr: Option<&Expr>) -> Result<ColumnDefault> {
-    let Some(expr) = expr.filter(|expr| expr.kind != ExprKind::Literal(Literal::Null)) else {
+    // `DEFAULT NULL` overrides the default of a domain.
+    let Some(expr) = expr.filter(|expr| expr.kind != ExprKind::Literal(Literal::Null) || column.domain.is_some())
+    else {
         return Ok(ColumnDefault::Null);
     };
     let found = RowExpr::bind(cx, expr, None, Clause::Default, None)?.ty();

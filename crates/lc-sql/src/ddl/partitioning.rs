@@ -2,19 +2,23 @@
 
 mod bound;
 mod inherit;
+pub(super) mod rehash;
 mod rules;
 
 use lc_sql_syntax::ast::{self, ColumnDef, ExprKind, IndexElement, Name, ObjectKind, Strategy};
 use lc_sql_txn::LockMode;
-use lc_sql_types::{Error, Result, Type, bail, can_partition_by_hash, error};
+use lc_sql_types::{Environment, Error, Result, Type, bail, can_partition_by_hash, error};
 
 pub(super) use inherit::propagate;
 pub(super) use rules::{check, require_alterable, require_like_parent, require_other_column, require_own};
 
 use super::{column, index, locality, lookup, rights, save};
 use crate::context::Context;
-use crate::schema::{Bounds, Locality, Method, Oid, PartitionOf, Partitioning, Relation, Table, is_temporary};
-use crate::table::{has_misplaced_row, validate_constraint};
+use crate::expr::Clause;
+use crate::schema::{
+    Bounds, Expression, Locality, Method, Oid, PartitionOf, Partitioning, Relation, Table, is_temporary,
+};
+use crate::table::{bind_stored, calls_text_hash, has_misplaced_row, validate_constraint};
 
 const LEVELS_MAX: usize = 32;
 
@@ -51,7 +55,11 @@ pub(super) fn define(
         index::key(cx, table, Method::BTree, element).map_err(|error| error.at(pos))
     };
     let keys = elements.iter().map(key).collect::<Result<_>>()?;
-    let partitioning = Partitioning { strategy, keys };
+    let mut partitioning = Partitioning { strategy, keys, has_postgresql_hashes: false };
+    let bind = |key: &Expression| bind_stored(cx, &key.sql, Some(table), Clause::IndexKey, None);
+    let bound = partitioning.expressions().map(bind).collect::<Result<Vec<_>>>()?;
+    partitioning.has_postgresql_hashes =
+        bound.iter().any(|key| calls_text_hash(&cx.schema, key.expr())) && !cx.has_md5_hashes()?;
     if partitioning.expressions().any(|it| it.columns.is_empty()) {
         bail!(INVALID_OBJECT_DEFINITION, "cannot use constant expression as partition key");
     } else if partitioning.columns().any(|id| table.column(id).is_generated()) {

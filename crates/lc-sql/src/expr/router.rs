@@ -22,6 +22,8 @@ pub(crate) struct Level {
     pub table: Arc<Table>,
     pub keys: Vec<RowExpr>,
     pub bounds: Arc<Bounds>,
+    /// Whether its rows are placed by the `hashtext` from before level 16.
+    pub has_md5_hashes: bool,
 }
 
 impl std::fmt::Debug for Router {

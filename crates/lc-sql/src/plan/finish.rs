@@ -8,8 +8,9 @@ use lc_sql_types::Comparison;
 use super::Planner;
 use super::estimate::evaluation_cost;
 use super::join::take_hash_keys;
+use super::lookups::with_lookups;
 use super::node::{Change, Combine, Node, Step, Subplan};
-use crate::expr::{Expr, Op, Slot, Slots};
+use crate::expr::{Expr, LOOKUP_TERMS_MIN, Op, Slot, Slots};
 
 /// True if the value is the same throughout an execution.
 fn is_invariant(expr: &Expr) -> bool {
@@ -50,10 +51,16 @@ impl Planner<'_, '_> {
         Expr::new(Op::Once(self.program.caches - 1), vec![expr], ty)
     }
 
-    /// Turns `IN` and `NOT IN` with a fixed list or subquery into a binary search.
+    /// Turns `IN` and `NOT IN` with a fixed list or subquery, and long lists of `OR` terms, into a binary search.
     fn sort_lists(&mut self, expr: &mut Expr) {
+        if matches!(expr.op, Op::Once(_)) {
+            return;
+        }
+        if expr.op == Op::Or && expr.args.len() >= LOOKUP_TERMS_MIN {
+            *expr = Expr::connect(Op::Or, with_lookups(mem::take(&mut expr.args)));
+        }
         expr.args.iter_mut().for_each(|arg| self.sort_lists(arg));
-        if expr.op == Op::SortedRows && is_invariant(expr) {
+        if matches!(expr.op, Op::Sorted | Op::SortedRows) && is_invariant(expr) {
             *expr = self.once(mem::take(expr));
         }
         let Op::Quantified(callee, quantifier) = &expr.op else { return };

@@ -3,7 +3,7 @@
 use std::mem;
 
 use lc_sql_syntax::ast::{IsTest, Quantifier};
-use lc_sql_types::{Comparison, Result, Type, Value, Volatility};
+use lc_sql_types::{Comparison, Environment, Result, Type, Value, Volatility};
 
 use crate::context::Context;
 use crate::expr::{Evaluator, Expr, Op};
@@ -34,6 +34,8 @@ pub(crate) fn simplify(cx: &mut Context, expr: &mut Expr) -> Result<()> {
         || expr.ty == Type::ANYARRAY
         || matches!(expr.op, Op::SortKey(_) | Op::Stored(_) | Op::Conform { .. })
         || expr.returns_set()
+        // A cached plan can outlast the upgrade that changes these results.
+        || expr.is_text_hash() && cx.has_md5_hashes()?
     {
         return Ok(());
     }

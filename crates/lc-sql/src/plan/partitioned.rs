@@ -91,7 +91,7 @@ fn add_leaves(
     });
     let is_ordered = partitioning.strategy != Strategy::Hash;
     let mut analysis = Analysis { search, keys: keys.collect(), values: Vec::new(), is_ordered };
-    let test = analysis.all(&search.conditions).map(Arc::new);
+    let test = analysis.all(&search.conditions).filter(|_| !level.has_md5_hashes).map(Arc::new);
     let constants = Vec::from_iter(analysis.values.iter().map(|value| value.without_sort_key().as_constant()));
     for (position, (partition, _)) in level.bounds.parts.iter().enumerate() {
         let pruning = test.clone().map(|test| Pruning { bounds: level.bounds.clone(), position, test });

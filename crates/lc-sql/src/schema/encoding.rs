@@ -19,7 +19,7 @@ use super::{
     ZoneConfig, invalid,
 };
 
-const VERSION_MAX: u8 = 2;
+const VERSION_MAX: u8 = 3;
 
 pub(crate) struct Output {
     bytes: Vec<u8>,
@@ -36,13 +36,21 @@ pub(crate) struct Input<'a> {
 impl Output {
     /// Writes a field that version 2 has added.
     pub fn write_added<T: Stored + Default + PartialEq>(&mut self, field: &T) {
-        if self.version > 1 { field.write(self) } else { self.is_incomplete |= *field != T::default() }
+        self.write_since(2, field);
+    }
+
+    fn write_since<T: Stored + Default + PartialEq>(&mut self, version: u8, field: &T) {
+        if self.version >= version { field.write(self) } else { self.is_incomplete |= *field != T::default() }
     }
 }
 
 impl Input<'_> {
     pub fn read_added<T: Stored + Default>(&mut self) -> Result<T> {
-        if self.version > 1 { T::read(self) } else { Ok(T::default()) }
+        self.read_since(2)
+    }
+
+    fn read_since<T: Stored + Default>(&mut self, version: u8) -> Result<T> {
+        if self.version >= version { T::read(self) } else { Ok(T::default()) }
     }
 }
 
@@ -53,15 +61,14 @@ pub(crate) fn encode(object: &impl Stored) -> Vec<u8> {
         object.write(&mut out);
         out
     };
-    let first = write(1);
-    if first.is_incomplete { write(VERSION_MAX).bytes } else { first.bytes }
+    (1..VERSION_MAX).map(write).find(|out| !out.is_incomplete).unwrap_or_else(|| write(VERSION_MAX)).bytes
 }
 
 /// Like [`encode`], but fails if some node of the cluster may not read the result.
 pub(crate) fn encode_for(txn: &Transaction, object: &impl Stored) -> Result<Vec<u8>> {
     let bytes = encode(object);
     if bytes[0] > 1 {
-        txn.require_format(Format::Level15, "this definition")?;
+        txn.require_format(if bytes[0] == 2 { Format::Level15 } else { Format::Level16 }, "this definition")?;
     }
     Ok(bytes)
 }
@@ -273,6 +280,22 @@ impl Stored for Index {
     }
 }
 
+impl Stored for Partitioning {
+    fn write(&self, out: &mut Output) {
+        self.strategy.write(out);
+        self.keys.write(out);
+        out.write_since(3, &self.has_postgresql_hashes);
+    }
+
+    fn read(input: &mut Input) -> Result<Self> {
+        Ok(Partitioning {
+            strategy: Stored::read(input)?,
+            keys: Stored::read(input)?,
+            has_postgresql_hashes: input.read_since(3)?,
+        })
+    }
+}
+
 macro_rules! records {
     ($($name:ident { $($field:tt)+ } $(+ { $($added:ident)+ })? $([$unstored:ident])?)+) => {$(
         impl Stored for $name {
@@ -328,7 +351,6 @@ records! {
     Table { header storage columns last_column indexes constraints options locality partitions } + {
         rewrites triggers skips_foreign_keys security materialized partitioning partition_of
     }
-    Partitioning { strategy keys }
     PartitionOf { parent bound inherited }
     NamedCollation { header locale rules }
     Materialized { view is_populated }

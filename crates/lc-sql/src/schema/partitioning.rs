@@ -16,6 +16,8 @@ use super::{ColumnId, Constraint, Expression, ForeignKey, IndexKey, KeySource, O
 pub(crate) struct Partitioning {
     pub strategy: Strategy,
     pub keys: Vec<IndexKey>,
+    /// Set if a key calls `hashtext`, and the rows were placed by its results of level 16. See `table/text_hashes.rs`.
+    pub has_postgresql_hashes: bool,
 }
 
 /// What makes a table a partition. It has the columns of its parent, but may have them in another order.

@@ -190,11 +190,13 @@ impl Session {
 
     /// Makes a cursor that stored code has opened one of the client's.
     pub(super) fn adopt_cursor(&mut self, name: &str) -> Result<()> {
-        let Some(CodeCursor { columns, rows, position, .. }) = self.state.code.cursors.remove(name) else {
+        let Some(CodeCursor { columns, rows, position, is_forward_only, .. }) = self.state.code.cursors.remove(name)
+        else {
             return Ok(());
         };
         let scope = Scope { snapshot: Snapshot::latest(), schema: self.state.schemas.last().clone() };
-        let cursor = Box::new(Cursor { stored: rows, position, is_scrollable: true, ..Cursor::empty(scope) });
+        let cursor =
+            Box::new(Cursor { stored: rows, position, is_scrollable: !is_forward_only, ..Cursor::empty(scope) });
         let parsed = self.parse("")?.pop().ok_or_else(|| Error::internal("an empty text has no statement"))?;
         self.add_portal(name, Portal::new(Arc::new(parsed), Some(columns), Stage::Started(cursor, "SELECT")))
     }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use lc_sql_txn::Partition;
-use lc_sql_types::Result;
+use lc_sql_types::{Result, RuleSet};
 
 use super::Session;
 use crate::context::Context;
@@ -13,16 +13,25 @@ use crate::{ddl, table};
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl Session {
-    /// The oid and qualified name of each index that this node cannot use.
+    /// The oid and qualified name of each index that this node cannot use but can rebuild. That includes the partitioned
+    /// tables whose rows are placed by an earlier `hashtext`.
     pub fn unusable_indexes(&mut self) -> Result<Vec<(u32, String)>> {
         self.in_own_transaction(|cx| {
-            let (schema, mut found) = (cx.schema.clone(), Vec::new());
-            for table in schema.tables().filter(|table| !table.indexes.is_empty()) {
+            let (schema, format, mut found) = (cx.schema.clone(), cx.txn.format()?, Vec::new());
+            for table in schema.tables().filter(|table| !table.indexes.is_empty() || table.is_partitioned()) {
                 let Some(namespace) = schema.namespace(table.namespace).filter(|it| !it.temporary) else { continue };
                 // A table whose definition this release cannot bind must not keep the others from being repaired.
                 let Ok(rules) = table::rules(cx, table) else { continue };
-                let unusable = table.indexes.iter().zip(&rules.indexes).filter(|(_, rules)| !rules.is_usable);
+                let unusable = table.indexes.iter().zip(&rules.indexes).filter(|(_, rules)| {
+                    !rules.is_usable && rules.rule_sets.iter().all(|it| format >= table::format_of(*it))
+                });
                 found.extend(unusable.map(|(index, _)| (index.oid, format!("{}.{}", namespace.name, index.name))));
+                if format >= table::format_of(RuleSet::TextHashes)
+                    && table.parent().is_none()
+                    && ddl::tables_with_md5_hashes(cx, table).is_ok_and(|tables| !tables.is_empty())
+                {
+                    found.push((table.oid, format!("{}.{}", namespace.name, table.name)));
+                }
             }
             Ok(found)
         })
@@ -30,7 +39,9 @@ impl Session {
 
     /// Rebuilds one of them, and commits. Fails with 23505 if it is unique, and its rows now have duplicates.
     pub fn repair_index(&mut self, oid: u32) -> Result<()> {
-        if self.unattended(None, |session| session.repair_online(oid))? {
+        if self.in_own_transaction(|cx| Ok(cx.schema.table(oid).is_some()))? {
+            return self.in_own_transaction(|cx| ddl::rehash(cx, oid));
+        } else if self.unattended(None, |session| session.repair_online(oid))? {
             return Ok(());
         }
         self.in_own_transaction(|cx| ddl::repair_index(cx, oid))

@@ -28,6 +28,8 @@ pub(crate) struct Running {
     pub definer: Option<String>,
     /// Whether [`as_owner`](crate::stored::as_owner) is running.
     pub is_maintaining: bool,
+    /// Whether a partition key is being computed by the `hashtext` from before level 16.
+    pub routes_by_md5: bool,
     /// The running statements that run stored code, outermost first.
     pub plans: Vec<Arc<dyn RunningPlan>>,
     /// The number of updates and deletes of each table that stored code has begun in this transaction.
@@ -76,6 +78,8 @@ pub(crate) struct CodeCursor {
     pub sources: Partitions,
     /// 0 before the first row.
     pub position: i64,
+    /// `NO SCROLL`.
+    pub is_forward_only: bool,
 }
 
 /// The names that a statement in stored code sees besides its columns.

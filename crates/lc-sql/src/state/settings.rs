@@ -95,7 +95,7 @@ fn channels(values: &Values) -> impl Iterator<Item = (&str, &str)> {
 }
 
 impl Layers {
-    fn get(&self, name: &str) -> Option<&str> {
+    pub fn get(&self, name: &str) -> Option<&str> {
         let Some(definition) = Definition::find(name) else {
             return self.current.get(&name.to_ascii_lowercase()).map(String::as_str);
         };
@@ -165,6 +165,19 @@ impl Settings {
 
     pub fn get(&self, name: &str) -> Result<&str> {
         self.layers.get(name).ok_or_else(|| unknown(name))
+    }
+
+    /// Whether a `SET` without `LOCAL` has changed a setting since the session had the layers `before`.
+    pub(crate) fn was_set_since(&self, before: &Layers, name: &str) -> bool {
+        let value = |layers: &'_ Layers| layers.session.get(name).filter(|value| !value.is_empty()).cloned();
+        value(&self.layers) != value(before)
+    }
+
+    /// Whether `plpgsql.extra_errors` names a check.
+    #[inline]
+    pub(crate) fn has_extra_error(&self, check: &str) -> bool {
+        let named = self.layers.current.get("plpgsql.extra_errors");
+        named.is_some_and(|all| names_in(all).iter().any(|name| name == check || name == "all"))
     }
 
     /// Whether `lightcone.copy_restricted` is on after `RESET`, which an admin has allowed.

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use lc_sql_txn::{Direction, Format, KeyRange, LockWait, Partition, Scan, Snapshot, StorageId, Transaction};
+use lc_sql_txn::{Direction, KeyRange, LockWait, Partition, Scan, Snapshot, StorageId, Transaction};
 use lc_sql_types::{Error, Result, Type, Value, bail, error};
 
 use super::copies::require_placement;
@@ -83,7 +83,7 @@ fn everywhere(cx: &mut Context, table: &Table, work: &Work) -> Result<()> {
     in_partitions(cx, table, table.partitions, work).map(drop)
 }
 
-fn for_each_row(
+pub(super) fn for_each_row(
     cx: &mut Context,
     table: &Table,
     partition: Partition,
@@ -118,9 +118,9 @@ pub(crate) fn build_index(cx: &mut Context, table: &Table, index: &mut Index) ->
 pub(crate) fn record_versions(cx: &mut Context, table: &Table, index: &mut Index) -> Result<bool> {
     let rule_sets = IndexRules::bind(cx, table, index)?.rule_sets;
     (index.is_invalid, index.versions) = (false, Vec::new());
-    if cx.txn.format()? >= Format::Level15 {
-        index.versions.extend(rule_sets.iter().map(|rules| (rules.name().to_owned(), rules.version())));
-    }
+    let format = cx.txn.format()?;
+    let in_force = rule_sets.iter().filter(|rules| format >= stale::format_of(**rules));
+    index.versions.extend(in_force.map(|rules| (rules.name().to_owned(), rules.version())));
     Ok(stale::is_usable(index, &rule_sets))
 }
 

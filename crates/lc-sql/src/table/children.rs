@@ -169,10 +169,12 @@ impl Link {
         new: Option<&[Value]>,
         row: &[Value],
     ) -> Result<Vec<Value>> {
-        let (rules, mut row) = (rules(cx, &self.child)?, row.to_vec());
+        // A partition's own defaults do not count for a constraint of its parent.
+        let declaring = self.schema.declaring(&self.child, self.oid);
+        let (rules, mut row) = (rules(cx, declaring)?, row.to_vec());
         for (at, id) in self.key.columns.iter().enumerate() {
             let (position, column) = (self.child.position(*id), self.child.column(*id));
-            row[position] = match (action, new, &rules.defaults[position]) {
+            row[position] = match (action, new, &rules.defaults[declaring.position_of(&self.child, *id)]) {
                 (Action::Cascade, Some(new), _) => {
                     let from = self.parent.column(self.key.parent_columns[at]).ty;
                     new[at].clone().cast(from, column.ty, cx)?.apply_typmod(column.ty, column.typmod, false)?

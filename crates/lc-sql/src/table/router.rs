@@ -5,7 +5,7 @@ use std::sync::Arc;
 use lc_sql_syntax::quote_ident;
 use lc_sql_types::{Error, Result, Type, Value, error};
 
-use super::{rules, violation};
+use super::{calls_text_hash, rules, violation};
 use crate::context::Context;
 use crate::expr::{Clause, Expr, Level, Op, Router, RowExpr};
 use crate::schema::{Bounds, KeySource, Schema, Table};
@@ -38,15 +38,26 @@ impl Level {
     fn bind(cx: &mut Context, schema: &Schema, table: &Arc<Table>, over: &Table) -> Result<Option<Level>> {
         let Some(partitioning) = &table.partitioning else { return Ok(None) };
         let keys = partitioning.keys.iter().map(|it| key_text(table, &it.source));
-        let keys = keys.map(|sql| rules::bind(cx, &sql, Some(over), Clause::IndexKey, None)).collect::<Result<_>>()?;
-        Ok(Some(Level { table: table.clone(), keys, bounds: Bounds::of(schema, table.oid, partitioning) }))
+        let keys = keys.map(|sql| rules::bind(cx, &sql, Some(over), Clause::IndexKey, None));
+        let keys: Vec<RowExpr> = keys.collect::<Result<_>>()?;
+        let has_md5_hashes =
+            !partitioning.has_postgresql_hashes && keys.iter().any(|key| calls_text_hash(schema, key.expr()));
+        Ok(Some(Level {
+            table: table.clone(),
+            keys,
+            bounds: Bounds::of(schema, table.oid, partitioning),
+            has_md5_hashes,
+        }))
     }
 
     fn key(&self, cx: &mut Context, row: &[Value]) -> Result<Vec<Value>> {
+        let outer = std::mem::replace(&mut cx.session.code.routes_by_md5, self.has_md5_hashes);
         let mut value = |key: &RowExpr| {
             if let Op::Column(at) = key.simplified().op { Ok(row[at].clone()) } else { key.eval(cx, row) }
         };
-        self.keys.iter().map(&mut value).collect()
+        let key = self.keys.iter().map(&mut value).collect();
+        cx.session.code.routes_by_md5 = outer;
+        key
     }
 
     fn without_partition(&self, cx: &mut Context, row: &[Value]) -> Result<Error> {

@@ -139,7 +139,7 @@ impl IndexRules {
         let predicate = index.predicate.as_ref().map(|it| bind(cx, &it.sql, Some(table), Clause::IndexPredicate, None));
         let positions = index.keys.iter().map(|key| key.column().map_or(0, |id| table.position(id))).collect();
         let predicate = predicate.transpose()?;
-        let mut rule_sets = stale::rule_sets(keys.iter().chain([&predicate]).flatten());
+        let mut rule_sets = stale::rule_sets(&cx.schema, keys.iter().chain([&predicate]).flatten());
         rule_sets.extend(index.keys.iter().any(|key| key.order.is_linguistic()).then_some(RuleSet::Collations));
         rule_sets.extend(index.keys.iter().any(|key| key.ty.base() == Type::CITEXT).then_some(RuleSet::Unicode));
         rule_sets.extend(

@@ -6,19 +6,20 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use lc_sql_txn::{LockMode, LockName, Partition, StorageId, Transaction};
+use lc_sql_txn::{Format, LockMode, LockName, Partition, StorageId, Transaction};
 use lc_sql_types::{Collation, Error, Result, RuleSet, Value, error};
 
 use super::attempt::unbatched;
-use super::{Rules, is_local, is_unchanged, locked_schema, request_rerun};
+use super::{Rules, calls_text_hash, is_local, is_unchanged, locked_schema, request_rerun};
 use crate::context::Context;
 use crate::expr::{Callee, Expr, Op, RowExpr};
 use crate::schema::{Index, Schema, Table};
 
 /// The rules on which the values of some expressions depend, also in the parts that are constant.
-pub(super) fn rule_sets<'a>(exprs: impl Iterator<Item = &'a RowExpr>) -> BTreeSet<RuleSet> {
+pub(super) fn rule_sets<'a>(schema: &Schema, exprs: impl Iterator<Item = &'a RowExpr>) -> BTreeSet<RuleSet> {
     let mut all = BTreeSet::new();
     exprs.for_each(|expr| {
+        all.extend(calls_text_hash(schema, expr.expr()).then_some(RuleSet::TextHashes));
         expr.expr().visit(&mut |part| {
             all.extend(own_rule_sets(part));
             all.extend((own_collation(part) != Collation::DEFAULT).then_some(RuleSet::Collations));
@@ -48,6 +49,11 @@ fn own_rule_sets(expr: &Expr) -> &'static [RuleSet] {
         }
         _ => &[],
     }
+}
+
+/// The format from which an index can record this program's version of some rules.
+pub(crate) fn format_of(rules: RuleSet) -> Format {
+    if rules == RuleSet::TextHashes { Format::Level16 } else { Format::Level15 }
 }
 
 pub(super) fn is_usable(index: &Index, rule_sets: &BTreeSet<RuleSet>) -> bool {

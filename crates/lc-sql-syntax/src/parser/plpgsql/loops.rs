@@ -101,8 +101,9 @@ impl Parser<'_> {
     fn open(&mut self) -> Result<Open> {
         let (pos, cursor) = (self.pos(), self.variable()?);
         let Some(parameters) = self.declared(cursor).and_then(|it| Some(it.cursor.as_ref()?.0.clone())) else {
-            self.eat_any(&["scroll", "no scroll"]);
-            return Ok(Open { cursor, source: Some(self.expect("for")?.row_source(&[])?), arguments: Vec::new() });
+            let is_forward_only = self.choose(&[("scroll", false), ("no scroll", true)]).unwrap_or(false);
+            let source = Some(self.expect("for")?.row_source(&[])?);
+            return Ok(Open { cursor, source, arguments: Vec::new(), is_forward_only });
         };
         let mut positions = parameters.iter().copied();
         let mut argument = |p: &mut Self| {
@@ -121,6 +122,7 @@ impl Parser<'_> {
         if arguments.len() != parameters.len() {
             return Err(syntax_error("wrong number of arguments for cursor", pos));
         }
-        Ok(Open { cursor, source: None, arguments })
+        let is_forward_only = self.declared(cursor).is_some_and(|it| it.is_forward_only);
+        Ok(Open { cursor, source: None, arguments, is_forward_only })
     }
 }

@@ -31,7 +31,7 @@ pub(super) enum Kind {
     /// Only the default is supported, also in these spellings.
     Only(&'static [&'static str]),
     Path,
-    /// A number that is not negative.
+    /// A number that is not negative. The costs of JIT compilation can be -1 too.
     Real,
     /// The name of a configuration of text search.
     SearchConfig,
@@ -217,7 +217,10 @@ impl Definition {
             Only(others) if is(&&self.default) || others.iter().any(|it| is(&it)) => Some(self.default.to_owned()),
             Only(_) => return Err(Error::unsupported(format_args!("{} = \"{value}\"", self.name))),
             Path => Some(value.to_owned()),
-            Real => value.parse().ok().filter(|it: &f64| it.is_finite() && *it >= 0.0).map(|it| it.to_string()),
+            Real => {
+                let least = if self.name.starts_with("jit_") { -1.0 } else { 0.0 };
+                value.parse().ok().filter(|it: &f64| it.is_finite() && *it >= least).map(|it| it.to_string())
+            }
             SearchConfig => {
                 let name = value.strip_prefix("pg_catalog.").unwrap_or(value);
                 let found = lc_sql_types::SearchConfig::ALL.iter().find(|it| it.name.eq_ignore_ascii_case(name));

@@ -8,6 +8,7 @@
 //! hashes before and after a change here.
 
 mod archive;
+mod bandwidth;
 pub(crate) mod call;
 mod calls;
 pub(crate) mod client;

@@ -29,10 +29,9 @@ impl Kind for Failovers {
     const BUGS: &'static [FailoverBug] = &FailoverBug::ALL;
 
     fn run(self, seed: u64, bug: Option<FailoverBug>, keep_trace: bool) -> FailoverReport {
-        FailoverScenario::run(
-            seed,
-            FailoverOptions { bug, blocks: seed.is_multiple_of(3) && bug.is_none(), keep_trace, ..self.0 },
-        )
+        let every = |period| seed.is_multiple_of(period) && bug.is_none();
+        let options = FailoverOptions { bug, blocks: every(3), narrow_links: every(5), keep_trace, ..self.0 };
+        FailoverScenario::run(seed, options)
     }
 
     fn shown(report: &FailoverReport) -> Shown<'_> {

@@ -36,8 +36,9 @@ pub(crate) trait Links: Scenario {
     fn transmit(&mut self, frame: InFlight, extra: Duration) {
         let sim = self.harness_mut();
         let stalled = sim.network.held_up(frame.from, frame.to, sim.now);
+        let queued = sim.network.narrow.send(frame.from, frame.to, &frame.frame, sim.now);
         for delay in network::arrivals(&sim.rng, &sim.network.weather(frame.from, frame.to)) {
-            sim.plan(delay + stalled + extra, ClusterEvent::Frame(frame.clone()));
+            sim.plan(delay + stalled + queued + extra, ClusterEvent::Frame(frame.clone()));
         }
     }
 

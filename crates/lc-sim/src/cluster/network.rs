@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::bandwidth::NarrowLinks;
 use crate::layout::Layout;
 use crate::rng::Rng;
 
@@ -38,6 +39,7 @@ pub(crate) struct Network {
     /// Grows at every reconnection: frames in transit on the old connection are lost.
     connection: BTreeMap<(usize, usize), u64>,
     up: BTreeMap<(usize, usize), bool>,
+    pub narrow: NarrowLinks,
 }
 
 impl Network {
@@ -137,6 +139,7 @@ impl Network {
     /// Marks a connection as up or down; returns its number.
     pub(crate) fn set_up(&mut self, a: usize, b: usize, up: bool) -> u64 {
         self.up.insert(ordered(a, b), up);
+        self.narrow.clear(a, b);
         let connection = self.connection.entry(ordered(a, b)).or_default();
         *connection += 1;
         *connection

@@ -23,6 +23,7 @@ use crate::rng::Rng;
 mod batches;
 mod blocking;
 mod bug;
+mod bulk;
 mod changes;
 mod checkers;
 mod control;
@@ -184,6 +185,8 @@ pub struct FailoverOptions {
     pub blocks: bool,
     /// Give members tiny budgets, so that most commands run on snapshots and most entries are applied in slices.
     pub slices: bool,
+    /// Limit the bandwidth between regions, and end with more writes than the links carry in a lease's time.
+    pub narrow_links: bool,
     /// Keep the trace as text.
     pub keep_trace: bool,
 }
@@ -279,6 +282,7 @@ impl Scenario for FailoverScenario {
         let (now, wall_ms) = (place.time(self.sim.now), place.wall_ms(self.sim.now));
         let Some(member) = &mut place.machine.member else { return };
         let mut out = Vec::new();
+        self.sim.network.narrow.backlogs(index, self.sim.now).for_each(|it| member.link_has_backlog(now, it));
         place.machine.ticker.poll(member, now, wall_ms, &mut out);
         self.note_lease(index);
         self.check_fences(index);
@@ -303,11 +307,18 @@ impl FailoverScenario {
     /// Runs a whole life: faults, healing, recovery, one more outage, and the final checks.
     pub fn run(seed: u64, options: FailoverOptions) -> FailoverReport {
         let mut world = FailoverScenario::new(seed, options, None, None);
+        let has_narrow_links = options.narrow_links || options.bug == Some(FailoverBug::ReportsWaitForData);
+        if has_narrow_links {
+            world.narrow_links();
+        }
         world.begin_life();
         world.advance_to(BUSY);
         world.heal();
         if world.recover() && world.settle() && world.survive_outage() {
             world.check_rest();
+            if has_narrow_links {
+                world.survive_bulk();
+            }
         }
         world.finish()
     }
@@ -318,7 +329,7 @@ impl FailoverScenario {
         transactions: Option<Transactions>,
         mut sql: Option<Sql>,
     ) -> FailoverScenario {
-        let FailoverOptions { regions, nodes_per_region, bug, blocks, slices, keep_trace } = options;
+        let FailoverOptions { regions, nodes_per_region, bug, blocks, slices, keep_trace, narrow_links: _ } = options;
         let rng = Rng::new(seed);
         let few = if rng.chance(50.0) { 3 } else { 5 };
         let regions = regions.or(bug.and_then(FailoverBug::regions)).unwrap_or(few);

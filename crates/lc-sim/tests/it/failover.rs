@@ -46,6 +46,19 @@ fn seeds_with_blocked_nodes_are_clean() {
 }
 
 #[test]
+fn seeds_with_narrow_links_are_clean() {
+    for seed in 1..=4 {
+        let report = FailoverScenario::run(seed, FailoverOptions { narrow_links: true, ..FailoverOptions::default() });
+        assert_eq!(report.violations, [], "seed {seed}");
+    }
+}
+
+#[test]
+fn heartbeats_that_wait_behind_data_are_found() {
+    assert_found(FailoverBug::ReportsWaitForData, "bulk");
+}
+
+#[test]
 fn half_a_transaction_after_a_failback_is_found() {
     assert_found(FailoverBug::MissingRecordsSkipped, "atomicity");
 }

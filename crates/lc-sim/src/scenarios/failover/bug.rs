@@ -32,11 +32,13 @@ pub enum FailoverBug {
     UnknownCalledRefused,
     /// A primary whose disk takes no writes keeps asking for its lease.
     BrokenDiskKeepsLease,
+    /// Lease heartbeats and acknowledgements wait behind the entries on a narrow link.
+    ReportsWaitForData,
 }
 
 impl FailoverBug {
     /// All of them.
-    pub const ALL: [FailoverBug; 9] = [
+    pub const ALL: [FailoverBug; 10] = [
         FailoverBug::FenceForgottenAtStart,
         FailoverBug::DiscardedWritesCount,
         FailoverBug::MajorityIsEnough,
@@ -46,6 +48,7 @@ impl FailoverBug {
         FailoverBug::PopUnconfirmed,
         FailoverBug::UnknownCalledRefused,
         FailoverBug::BrokenDiskKeepsLease,
+        FailoverBug::ReportsWaitForData,
     ];
 
     /// How many regions there must be for this bug to show; `None`: any number.

@@ -117,3 +117,29 @@ def test_an_erasure_removes_the_stored_notifications(database):
     with pytest.raises(psycopg.OperationalError):
         busy.execute("COMMIT")
         received(busy)
+
+
+def test_a_listener_gets_the_notifications_that_replace_discarded_ones(start_cluster):
+    cluster = start_cluster(options=NEARBY)
+    (old := at(cluster, US, "postgres").create("shop").connect()).execute("CREATE TABLE t ()")
+    cluster.cli("table", "alter", "sql@shop", "--writers", "home", "--ack", "local", "--failover", "manual")
+    listener = listen(at(cluster, US))
+    cluster.wait_converged()
+    old.execute("BEGIN; NOTIFY jobs, 'lost'; NOTIFY jobs, 'end'")
+    cluster.fault("cut", US)
+    old.execute("COMMIT")
+    assert received(listener) == ["lost"]
+    failover = ("home", "failover", "sql@shop", "--to", EU, "--accept-loss")
+    wait_until(lambda: cluster.run(*failover, node=EU).returncode == 0, "the failover")
+    at(cluster, EU).connect().execute("NOTIFY jobs, 'a'; NOTIFY jobs, 'b'; NOTIFY jobs, 'c'; NOTIFY jobs, 'end'")
+    cluster.fault("heal")
+    assert received(listener) == ["a", "b", "c"]
+
+
+def test_a_transaction_notifies_more_than_one_entry_holds(either):
+    listener, sender = listen(either), either.connect()
+    sender.execute("BEGIN; SELECT count(pg_notify('jobs', repeat('same', 50))) FROM generate_series(1, 100000)")
+    sender.execute("SAVEPOINT s; SELECT count(pg_notify('jobs', lpad(i::text, 7000, '-'))) FROM generate_series(1, 2000) i")
+    sender.execute("ROLLBACK TO s; SELECT count(pg_notify('jobs', lpad(i::text, 7000))) FROM generate_series(1, 2500) i")
+    sender.execute("NOTIFY jobs, 'end'; COMMIT")
+    assert [it.lstrip() for it in received(listener)] == ["same" * 50, *map(str, range(1, 2501))]

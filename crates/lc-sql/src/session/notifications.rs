@@ -7,7 +7,7 @@ use lc_sql_txn::{Partition, Waiter};
 use lc_sql_types::{Error, Result, error};
 
 use super::{Session, Status};
-use crate::state::notifications::{Start, readable, topic};
+use crate::state::notifications::{Position, Start, readable, topic};
 
 /// For each partition in one call of [`Session::notifications`].
 const READ_MAX: u64 = 128;
@@ -69,10 +69,9 @@ impl Session {
     fn read_queue(&mut self, partition: Partition, found: &mut Vec<Notification>) -> Result<u64> {
         let (settings, end) = (&self.state.settings, self.txn.end_of_notifications(partition)?);
         let parse = |text| serde_json::from_str::<Start>(text).map_err(|error| Error::internal(error.to_string()));
-        let next = self.state.notifications.next.entry(partition).or_default();
-        if *next >= end {
-            // A partition that has lost its last writes uses their numbers again.
-            *next = end;
+        let position = self.state.notifications.positions.entry(partition).or_default();
+        position.rewind_after_loss(&self.txn, partition, end)?;
+        if position.next == end {
             return Ok(0);
         }
         let starts = settings
@@ -81,8 +80,10 @@ impl Session {
             .collect::<Result<BTreeMap<_, _>>>()?;
         let oldest = self.txn.first_notification(partition)?;
         let wanted = starts.values().map(|it| it.numbers.get(&partition.0).copied().unwrap_or(oldest)).min();
-        let first = (*next).max(wanted.unwrap_or(end).min(end));
-        *next = first;
+        let first = position.next.max(wanted.unwrap_or(end).min(end));
+        if first > position.next {
+            *position = Position { next: first, latest_ms: None };
+        }
         for number in first..end.min(first + READ_MAX) {
             let stored = self.txn.notification(partition, number)?.ok_or_else(lagged)?;
             let is_later = |start: &Start| {
@@ -92,9 +93,9 @@ impl Session {
                 let it = decode(&stored.message).ok_or_else(lagged)?;
                 found.extend(starts.get(&*it.channel).is_some_and(is_later).then_some(it));
             }
-            *next = number + 1;
+            *position = Position { next: number + 1, latest_ms: position.latest_ms.max(Some(stored.time_ms)) };
         }
-        Ok(*next - first)
+        Ok(position.next - first)
     }
 }
 

@@ -20,8 +20,30 @@ pub(crate) struct Start {
 #[derive(Default)]
 pub(crate) struct Notifications {
     pub sent: u64,
-    /// The next number to read in each partition.
-    pub next: BTreeMap<Partition, u64>,
+    pub positions: BTreeMap<Partition, Position>,
+}
+
+/// How far a session has read one partition's queue.
+#[derive(Default)]
+pub(crate) struct Position {
+    /// The next number to read.
+    pub next: u64,
+    /// The latest time among the notifications that were read since the last skipped one, Unix ms.
+    pub latest_ms: Option<u64>,
+}
+
+impl Position {
+    /// A partition that has lost its last writes uses their numbers again. Moves back before the notifications that
+    /// have replaced the lost ones, which are later than any that was read.
+    pub fn rewind_after_loss(&mut self, txn: &Transaction, partition: Partition, end: u64) -> Result<()> {
+        self.next = self.next.min(end);
+        while let (Some(latest_ms), Some(previous)) = (self.latest_ms, self.next.checked_sub(1))
+            && txn.notification(partition, previous)?.is_some_and(|it| it.time_ms > latest_ms)
+        {
+            self.next = previous;
+        }
+        Ok(())
+    }
 }
 
 pub(crate) fn readable(txn: &Transaction) -> Result<Partitions> {

@@ -254,6 +254,18 @@ export interface CountedNode {
   since_ms: number | null;
 }
 
+/** The response of `GET /v1/conflicts/ID/current`. */
+export interface CurrentValue {
+  /** Identifies this value, for the parameter `over` of a restore. */
+  context: string;
+  /** The record's type; null if it does not exist. */
+  kind: string | null;
+  /** The value that a restore would replace, or the start of it. For JSON, the whole document. */
+  value: Value | null;
+  /** Whether `value` is complete. */
+  whole: boolean;
+}
+
 /** One value of a name. */
 export interface DnsRecord {
   /** When a challenge is removed. Only in responses. */
@@ -1212,6 +1224,14 @@ export interface SilentNode {
   shard?: number;
 }
 
+/** The response of `GET /v1/sql/databases`. */
+export interface SqlDatabases {
+  /** Their names. */
+  databases: string[];
+  /** Those to which the caller may connect. It can include `postgres` before its first client has created it. */
+  usable: string[];
+}
+
 /** An error or a notice. */
 export interface SqlMessage {
   /** The SQLSTATE. */
@@ -1244,12 +1264,48 @@ export interface SqlResults {
   error: SqlMessage | null;
   /** Notices and warnings. */
   notices: SqlMessage[];
+  /** Whether the error leaves it unknown what was committed. */
+  outcome_unknown: boolean;
   /** One for each statement before the error. */
   results: SqlResult[];
-  /** Whether a `BEGIN` was left without its `COMMIT`. */
+  /** Whether the results after the last `COMMIT` were rolled back, by an error or by a missing `COMMIT`. */
   rolled_back: boolean;
   /** The time of the whole session. */
   took_ms: number;
+}
+
+/** The session of one client. */
+export interface SqlSession {
+  /** The client's address; null over HTTP, or if the caller may not see it. */
+  address: string | null;
+  /** Its `application_name`. */
+  application: string;
+  /** The sessions whose locks it waits for. */
+  blocked_by: number[];
+  /** Its number, as in `pg_stat_activity`. */
+  pid: number;
+  /** How far an index build or a `COPY` is. */
+  progress: string | null;
+  /** Its current or last statement. */
+  query: string;
+  /** The region of the node that serves the client. */
+  region: string | null;
+  /** Such as `idle in transaction`. */
+  state: string;
+  /** The age of its open transaction. */
+  transaction_ms: number | null;
+  /** Its user. */
+  user: string;
+}
+
+/** The response of `GET /v1/sql/databases/NAME/sessions`. */
+export interface SqlSessions {
+  /** At most 300, the oldest transaction first. */
+  sessions: SqlSession[];
+  /** The nodes whose sessions are unknown. */
+  silent: SilentNode[];
+  /** Whether the last sessions are left out. */
+  truncated: boolean;
 }
 
 /** The executions of one statement. */

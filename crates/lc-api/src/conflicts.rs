@@ -73,3 +73,17 @@ pub struct RestoredConflict {
     /// The field, member or JSON path; null for a string.
     pub field: Option<ByteString>,
 }
+
+/// The response of `GET /v1/conflicts/ID/current`.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct CurrentValue {
+    /// The record's type; null if it does not exist.
+    pub kind: Option<String>,
+    /// The value that a restore would replace, or the start of it. For JSON, the whole document.
+    pub value: Option<ByteString>,
+    /// Whether `value` is complete.
+    pub whole: bool,
+    /// Identifies this value, for the parameter `over` of a restore.
+    pub context: String,
+}

@@ -52,7 +52,7 @@ fn bodies() -> Schemas {
         routing::Explanation, sessions::NewSession, sessions::SessionWaited, sql::SqlDatabases, sql::SqlResults,
         sql::SqlStatements, stamps::Stamps, stranded::StrandedWrites, stranded_operations::UnreplicatedOperations,
         table_sizes::TableSizes, tables::History, tables::Tables, transactions::TransactionResult, users::Users,
-        webhooks::WebhookTests, Problem, Receipt, RouteMap, Services,
+        webhooks::WebhookTests, conflicts::CurrentValue, sql::SqlSessions, Problem, Receipt, RouteMap, Services,
     );
     add!(all.response_to_change:
         audit::AuditSettings, bundles::AcceptedClock, bundles::Exported, bundles::Imported, bundles::Transfer,
@@ -82,9 +82,10 @@ fn schemas_file() -> String {
 }
 
 /// The schemas that the console imports. The types of their fields need no entry.
-const CONSOLE: &str = "AggregateReport AuditReport Availability Canary CommandDone Conflict Cost Drain Erasure Figures \
-    Forecast History Invitation LatestBackups Overview Preset Proxies Record Regions Replayed RouteMap Rpo SqlResults \
-    SqlStatement StreamEntry Table TableSizes Tables Users World WritesOfLostHomes";
+const CONSOLE: &str = "AggregateReport AuditReport Availability Canary CommandDone Conflict Cost CurrentValue Drain \
+    Erasure Figures Forecast History Invitation LatestBackups Overview Preset Proxies Record Regions Replayed RouteMap \
+    Rpo SqlDatabases SqlResults SqlSessions SqlStatement StreamEntry Table TableSizes Tables Users World \
+    WritesOfLostHomes";
 
 fn typescript_file() -> String {
     let mut all = bodies();

@@ -1,6 +1,8 @@
-//! `/v1/sql`: databases, queries, and the statistics of statements.
+//! `/v1/sql`: databases, queries, sessions, and the statistics of statements.
 
 use serde::{Deserialize, Serialize};
+
+use crate::proxies::SilentNode;
 
 /// The response of `GET /v1/sql/databases`.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -8,6 +10,8 @@ use serde::{Deserialize, Serialize};
 pub struct SqlDatabases {
     /// Their names.
     pub databases: Vec<String>,
+    /// Those to which the caller may connect. It can include `postgres` before its first client has created it.
+    pub usable: Vec<String>,
 }
 
 /// The body of `POST /v1/sql/queries`.
@@ -19,6 +23,9 @@ pub struct SqlQuery {
     pub database: String,
     /// Statements, separated by semicolons.
     pub sql: String,
+    /// A unique name, which becomes the session's `application_name`. A node refuses the last 1,000 that it has seen.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
 }
 
 /// The response of `POST /v1/sql/queries`.
@@ -31,8 +38,10 @@ pub struct SqlResults {
     pub notices: Vec<SqlMessage>,
     /// The error that has ended the query.
     pub error: Option<SqlMessage>,
-    /// Whether a `BEGIN` was left without its `COMMIT`.
+    /// Whether the results after the last `COMMIT` were rolled back, by an error or by a missing `COMMIT`.
     pub rolled_back: bool,
+    /// Whether the error leaves it unknown what was committed.
+    pub outcome_unknown: bool,
     /// The time of the whole session.
     pub took_ms: f64,
 }
@@ -99,4 +108,42 @@ pub struct SqlStatement {
     pub max_ms: f64,
     /// The round trips of all executions.
     pub round_trips: u64,
+}
+
+/// The response of `GET /v1/sql/databases/NAME/sessions`.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SqlSessions {
+    /// At most 300, the oldest transaction first.
+    pub sessions: Vec<SqlSession>,
+    /// Whether the last sessions are left out.
+    pub truncated: bool,
+    /// The nodes whose sessions are unknown.
+    pub silent: Vec<SilentNode>,
+}
+
+/// The session of one client.
+#[derive(Clone, PartialEq, Debug, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SqlSession {
+    /// Its number, as in `pg_stat_activity`.
+    pub pid: u32,
+    /// Its user.
+    pub user: String,
+    /// The region of the node that serves the client.
+    pub region: Option<String>,
+    /// Its `application_name`.
+    pub application: String,
+    /// The client's address; null over HTTP, or if the caller may not see it.
+    pub address: Option<String>,
+    /// Such as `idle in transaction`.
+    pub state: String,
+    /// The age of its open transaction.
+    pub transaction_ms: Option<u64>,
+    /// The sessions whose locks it waits for.
+    pub blocked_by: Vec<u32>,
+    /// Its current or last statement.
+    pub query: String,
+    /// How far an index build or a `COPY` is.
+    pub progress: Option<String>,
 }

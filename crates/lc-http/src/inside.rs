@@ -64,7 +64,19 @@ pub enum KeysRequest {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum SqlRequest {
     /// The names of the databases.
-    Databases,
+    Databases {
+        /// The signed-in user; `None` for an operator.
+        user: Option<String>,
+    },
+    /// Lists a part of one database.
+    List {
+        /// The signed-in user; `None` for an operator.
+        user: Option<String>,
+        /// The database's name.
+        database: String,
+        /// The part.
+        part: SqlPart,
+    },
     /// The slowest statements of a database.
     Statements(String),
     /// Runs statements.
@@ -74,6 +86,17 @@ pub enum SqlRequest {
         /// The statements and their database.
         query: lc_api::sql::SqlQuery,
     },
+}
+
+/// A part of a SQL database.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum SqlPart {
+    /// Its tables and views.
+    Tables,
+    /// The sizes of its tables and indexes.
+    Sizes,
+    /// Its sessions.
+    Sessions,
 }
 
 /// Body of `POST /emulation`: link shapes, each replacing the previous one.

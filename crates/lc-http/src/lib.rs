@@ -39,7 +39,7 @@ pub use axum::{http, response};
 pub use control::{Control, control_router};
 pub use database::{BoxFuture, Call, Database, Done, Receipt};
 pub use errors::{Error, Problem};
-pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation, SqlRequest};
+pub use inside::{Emulation, Inside, KeysRequest, LinkEmulation, SqlPart, SqlRequest};
 pub use listener::{InMemoryEndpoint, Listener, Settings, serve_router};
 pub use router::guard;
 pub use watching::WatchRequest;

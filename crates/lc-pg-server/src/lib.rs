@@ -29,6 +29,7 @@ mod query;
 mod restore;
 mod router;
 mod server;
+mod session_list;
 mod sessions;
 mod shards;
 mod sign_in;
@@ -39,6 +40,7 @@ mod threads;
 
 pub use listener::Listener;
 pub use problems::DatabaseHealth;
+pub use query::Listing;
 pub use restore::{Archive, Archived, leave_out_erased_rows};
 pub use server::{Counts, Settings, SqlServer};
 pub use threads::is_panic_contained;

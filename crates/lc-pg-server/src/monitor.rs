@@ -106,7 +106,7 @@ impl Monitor for SessionMonitor {
         if is_definition && error.is_none() {
             server.node.audit_event("ddl", identity.audited_name(), table, text);
         }
-        if !text.is_empty() {
+        if !text.is_empty() && !crate::query::is_listing(identity) {
             server.statistics.add(identity, &statement);
         }
         if error == Some(SqlState::INSUFFICIENT_PRIVILEGE) {

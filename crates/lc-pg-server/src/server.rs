@@ -19,6 +19,7 @@ use crate::listeners::Listeners;
 use crate::maintenance::Maintenance;
 use crate::monitor::Statistics;
 use crate::problems::Problems;
+use crate::query::RecentIds;
 use crate::restore::Archive;
 use crate::sessions::Sessions;
 use crate::temporary_files::NodeFiles;
@@ -82,6 +83,7 @@ pub struct SqlServer {
     pub(crate) index_repair: IndexRepair,
     pub(crate) problems: Problems,
     pub(crate) statistics: Statistics,
+    pub(crate) query_ids: RecentIds,
     pub(crate) refused: AtomicU64,
     pub(crate) forwarded_requests: AtomicU64,
     files: NodeFiles,
@@ -112,6 +114,7 @@ impl SqlServer {
             index_repair: IndexRepair::default(),
             problems: Problems::default(),
             statistics: Statistics::default(),
+            query_ids: RecentIds::default(),
             refused: AtomicU64::new(0),
             forwarded_requests: AtomicU64::new(0),
             is_stopping: AtomicBool::new(false),

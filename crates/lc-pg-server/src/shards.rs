@@ -9,10 +9,10 @@ use std::os::unix::net::UnixStream;
 use std::sync::Arc;
 use std::time::Duration;
 
-use lc_api::sql::SqlStatements;
+use lc_api::sql::{SqlSessions, SqlStatements};
 use lc_catalogue::DatabaseState;
 use lc_pg::Startup;
-use lc_sql::{DatabaseChange, DatabaseInfo, Host};
+use lc_sql::{DatabaseChange, DatabaseInfo, Host, Viewer};
 use lc_sql_types::{Error, Result, SqlState, error};
 pub(crate) use proxy::proxy;
 use serde::de::DeserializeOwned;
@@ -23,7 +23,7 @@ use crate::sessions::{self, Identity};
 use crate::sign_in::SignIn;
 use crate::socket::{Addresses, ClientStream, Socket};
 use crate::threads::{self, Origin};
-use crate::{SqlServer, monitor, peers};
+use crate::{SqlServer, monitor, peers, session_list};
 
 const MESSAGE_BYTES_MAX: u32 = 1 << 20;
 /// How long a request waits for a shard that a split has just made.
@@ -50,6 +50,10 @@ enum Request {
     Databases,
     Slowest {
         database: String,
+    },
+    Sessions {
+        database: String,
+        viewer: Viewer,
     },
     Change {
         identity: Arc<Identity>,
@@ -132,6 +136,11 @@ pub(crate) fn slowest(server: &Arc<SqlServer>, database: String) -> Result<SqlSt
     ask(server, shard, &Request::Slowest { database }).map(|(statements, _)| statements)
 }
 
+pub(crate) fn sessions(server: &Arc<SqlServer>, database: String, viewer: Viewer) -> Result<SqlSessions> {
+    let Some(shard) = owner(server, &database)? else { return Ok(session_list::of_shard(server, &database, viewer)) };
+    ask(server, shard, &Request::Sessions { database, viewer }).map(|(sessions, _)| sessions)
+}
+
 fn ask<T: DeserializeOwned>(server: &SqlServer, shard: u16, request: &Request) -> Result<(T, UnixStream)> {
     let failed = |state, error| {
         Error::new(state, format!("shard {shard} is unreachable: {error}")).with_hint("See `lightcone shard list`.")
@@ -142,7 +151,9 @@ fn ask<T: DeserializeOwned>(server: &SqlServer, shard: u16, request: &Request) -
         _ => (Some(2 * peers::TIMEOUT), SqlState::CANNOT_CONNECT_NOW),
     };
     let database = match request {
-        Request::Connect { database, .. } | Request::Slowest { database } => Some(database.as_str()),
+        Request::Connect { database, .. } | Request::Slowest { database } | Request::Sessions { database, .. } => {
+            Some(database.as_str())
+        }
         Request::Cancel { .. } | Request::Databases | Request::Change { .. } => None,
     };
     let opened = server.runtime.block_on(server.node.open_stream(shard, database));
@@ -187,6 +198,9 @@ fn serve(server: &Arc<SqlServer>, stream: UnixStream) -> io::Result<()> {
             answer(&stream, Ok(()))
         }
         Request::Slowest { database } => answer(&stream, Ok(monitor::slowest(server, &database))),
+        Request::Sessions { database, viewer } => {
+            answer(&stream, Ok(session_list::of_shard(server, &database, viewer)))
+        }
         Request::Databases => answer(&stream, Ok(own_databases(server))),
         Request::Change { identity, name, change } => {
             let host = ClusterHost::new(server, &identity);

@@ -30,13 +30,27 @@ pub(super) static ROUTES: &[Route] = &[
         answer: |asked| Box::pin(list(asked)),
     },
     Route {
+        verb: Verb::Get,
+        path: "/v1/conflicts/{id}/current",
+        group: Group::Conflicts,
+        right: Needs::AllData,
+        scope: Scope::Named,
+        summary: "Shows the value that a restore would replace in this region.",
+        query: &[],
+        headers: &[],
+        takes: Takes::Nothing,
+        gives: &[Gives { status: 200, meaning: "The current value.", body: Body::Json("CurrentValue") }],
+        problems: &[Kind::NOT_FOUND],
+        answer: |asked| Box::pin(current(asked)),
+    },
+    Route {
         verb: Verb::Post,
         path: "/v1/conflicts/{id}/restore",
         group: Group::Conflicts,
         right: Needs::Right(Right::Admin),
         scope: Scope::Named,
         summary: "Restores the value that lost a conflict, as a new write in this region.",
-        query: &[],
+        query: &[OVER],
         headers: &[],
         takes: Takes::Nothing,
         gives: &[Gives { status: 200, meaning: "The value was written.", body: Body::Json("Conflict") }],
@@ -52,11 +66,21 @@ async fn list(asked: &mut Asked) -> Result<Response, Problem> {
     look(asked, async move |node| node.conflicts(table.as_deref(), after.as_deref(), limit).await).await
 }
 
-async fn restore(asked: &mut Asked) -> Result<Response, Problem> {
+async fn current(asked: &mut Asked) -> Result<Response, Problem> {
     let id = asked.place_text("id")?;
-    change(asked, StatusCode::OK, async move |node| node.restore_conflict(&id).await).await
+    look(asked, async move |node| node.current_of_conflict(&id).await).await
 }
 
+async fn restore(asked: &mut Asked) -> Result<Response, Problem> {
+    let (id, over) = (asked.place_text("id")?, asked.parameter("over").map(str::to_owned));
+    change(asked, StatusCode::OK, async move |node| node.restore_conflict(&id, over.as_deref()).await).await
+}
+
+const OVER: Parameter = Parameter {
+    name: "over",
+    kind: ParameterKind::Text,
+    meaning: "A `context` of the current value. The restore fails with `conflict` if the value has changed since.",
+};
 const TABLE: Parameter = Parameter { name: "table", kind: ParameterKind::Text, meaning: "Only entries of this table." };
 const AFTER: Parameter = Parameter {
     name: "after",

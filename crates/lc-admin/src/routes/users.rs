@@ -1,6 +1,7 @@
 //! Users, roles and the audit log.
 
 use lc_acl::Right;
+use lc_api::users::{SetRole, SetUser};
 use lc_http::Problem;
 use lc_http::asked::Asked;
 use lc_http::errors::Kind;
@@ -143,8 +144,9 @@ pub(super) static ROUTES: &[Route] = &[
 ];
 
 async fn set_user(asked: &mut Asked) -> Result<Response, Problem> {
-    let (by, name, request) =
-        (asked.exchange.caller().to_owned(), asked.place_text("user")?, asked.order_json().await?);
+    let (by, name) = (asked.exchange.caller().to_owned(), asked.place_text("user")?);
+    let request: SetUser = asked.order_json().await?;
+    check_sql_patterns(&request.rules)?;
     change(asked, StatusCode::OK, async move |node| node.set_user(&by, &name, request).await).await
 }
 
@@ -154,14 +156,31 @@ async fn delete_user(asked: &mut Asked) -> Result<Response, Problem> {
 }
 
 async fn set_role(asked: &mut Asked) -> Result<Response, Problem> {
-    let (by, name, request) =
-        (asked.exchange.caller().to_owned(), asked.place_text("role")?, asked.order_json().await?);
+    let (by, name) = (asked.exchange.caller().to_owned(), asked.place_text("role")?);
+    let request: SetRole = asked.order_json().await?;
+    check_sql_patterns(&request.rules)?;
     change(asked, StatusCode::OK, async move |node| node.set_role(&by, &name, request).await).await
 }
 
 async fn delete_role(asked: &mut Asked) -> Result<Response, Problem> {
     let (by, name) = (asked.exchange.caller().to_owned(), asked.place_text("role")?);
     change(asked, StatusCode::OK, async move |node| node.delete_role(&by, name).await).await
+}
+
+/// Refuses a pattern that can match no SQL table, because those are named `sql@DATABASE:SCHEMA.TABLE`.
+fn check_sql_patterns(rules: &[String]) -> Result<(), Problem> {
+    let words = rules.iter().filter(|rule| !rule.starts_with(['>', '<'])).flat_map(|rule| rule.split(' '));
+    for rule in words.map(|word| word.trim_matches(['(', ')'])).filter(|word| word.starts_with(['~', '%'])) {
+        let Some(name) = rule.split_once('~').and_then(|(_, pattern)| pattern.strip_prefix("sql@")) else { continue };
+        let (database, table) = name.split_once(':').unwrap_or((name, ""));
+        if !name.contains(['*', '?', '[']) && !table.contains('.') {
+            let right = if table.is_empty() { "*".to_owned() } else { format!("public.{table}") };
+            return Err(Problem::invalid(format!(
+                "the rule {rule} matches no SQL table, and nothing was changed; use the pattern sql@{database}:{right}"
+            )));
+        }
+    }
+    Ok(())
 }
 
 async fn set_audit(asked: &mut Asked) -> Result<Response, Problem> {

@@ -130,7 +130,7 @@ impl Made {
 fn refusal(operation: &str) -> Option<&'static str> {
     Some(match operation {
         "POST /v1/sessions/wait" => "bad_token",
-        "POST /v1/conflicts/{id}/restore" => "not_found",
+        "GET /v1/conflicts/{id}/current" | "POST /v1/conflicts/{id}/restore" => "not_found",
         "POST /v1/stranded-writes/{table}/{id}/replay" | "DELETE /v1/stranded-writes/{table}/{id}" => "not_found",
         "POST /v1/regions/{region}/loss" => "conflict",
         "POST /v1/tables/{table}/take-over" => "invalid_request",
@@ -139,7 +139,7 @@ fn refusal(operation: &str) -> Option<&'static str> {
         "DELETE /v1/users/{user}" | "DELETE /v1/roles/{role}" => "not_found",
         // The program answers these, not the node.
         "GET /v1/keys" | "POST /v1/keys/rotate" | "POST /v1/keys/backup" => "not_found",
-        "GET /v1/sql/databases" | "GET /v1/sql/databases/{database}/statements" | "POST /v1/sql/queries" => "not_found",
+        _ if operation.contains(" /v1/sql/") => "not_found",
         "POST /v1/record-moves" => "not_found",
         "POST /v1/drill" | "POST /v1/bundles/accept-clock" => "conflict",
         "DELETE /v1/drill" => "not_found",

@@ -115,6 +115,34 @@ async fn a_restored_value_gets_its_expiry_back_unless_the_key_has_one() {
 }
 
 #[tokio::test]
+async fn a_restore_over_a_value_fails_once_the_key_has_changed() {
+    let client = Client::of(Node::operated().await).await;
+    let run = async |words: Value| client.json("POST", "/v1/commands", &json!({ "words": words })).await.json();
+    run(json!(["SET", "k", "first"])).await;
+    run(json!(["RESOLVE", "k", "-", "second"])).await;
+    let listed = client.get("/v1/conflicts").await.json();
+    let place = format!("/v1/conflicts/{}", listed["conflicts"][0]["id"].as_str().expect("an id"));
+    let current = async || client.get(&format!("{place}/current")).await.json();
+    let restore = async |seen: Value| {
+        let over = seen["context"].as_str().expect("a context");
+        client.ask("POST", &format!("{place}/restore?over={over}"), &[], b"").await
+    };
+    for (change, value) in [
+        (json!(["SET", "k", "newer"]), json!("newer")),
+        (json!(["DEL", "k"]), Value::Null),
+        (json!(["HSET", "k", "a", "1"]), Value::Null),
+        (json!(["HSET", "k", "b", "2"]), Value::Null),
+    ] {
+        let seen = current().await;
+        run(change).await;
+        assert_eq!(restore(seen).await.code(), "conflict");
+        assert_eq!(current().await["value"], value);
+    }
+    assert_eq!(restore(current().await).await.status, 200);
+    assert_eq!(run(json!(["GET", "k"])).await["reply"], "first");
+}
+
+#[tokio::test]
 async fn conflicts_are_paged_and_put_back() {
     let client = Client::of(Node::operated().await).await;
     let run = async |words: Value| client.json("POST", "/v1/commands", &json!({ "words": words })).await.json();

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
-use lc_api::conflicts::{Conflict, Conflicts, RestoredConflict, Side};
+use lc_api::conflicts::{Conflict, Conflicts, CurrentValue, RestoredConflict, Side};
 use lc_api::values::ByteString;
-use lc_db::{Caller, Error, Operation};
-use lc_member::ledger::{Cursor, Filter, KeptValue, LossId, LossRecord, NotACursor};
+use lc_crdt::{Digest, Kind};
+use lc_db::{Caller, Error, Operation, Txn, View};
+use lc_member::ledger::{Cursor, Filter, KeptValue, LossId, LossRecord, PREVIEW_BYTES_MAX};
 
 use super::{Refusal, RefusalKind};
 use crate::{ClientInfo, Node, OPERATOR};
@@ -19,7 +20,12 @@ impl Node {
         after: Option<&str>,
         limit: usize,
     ) -> Result<Conflicts, Refusal> {
-        let after = after.map(|after| self.cursor(after)).transpose()?;
+        // The id of a loss that is listed also serves as a cursor.
+        let cursor = |after: &str| match after.parse::<LossId>() {
+            Ok(_) => self.loss(after).map(|loss| loss.cursor),
+            Err(_) => after.parse::<Cursor>().map_err(Refusal::invalid),
+        };
+        let after = after.map(cursor).transpose()?;
         let filter = Filter { table, after, limit };
         let (page, wait) = self.read_records(|member| (member.conflicts(&filter), member.appended()));
         let page = page.map_err(Refusal::unavailable)?;
@@ -31,45 +37,68 @@ impl Node {
         Ok(Conflicts { conflicts, next })
     }
 
-    /// A cursor, or the id of a loss that is listed.
-    fn cursor(&self, after: &str) -> Result<Cursor, Refusal> {
-        let Ok(id) = after.parse::<LossId>() else {
-            return after.parse().map_err(|error: NotACursor| Refusal::invalid(error.to_string()));
-        };
+    fn loss(&self, id: &str) -> Result<LossRecord, Refusal> {
+        let id = id.parse::<LossId>().map_err(Refusal::invalid)?;
         let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
-        record.map(|record| record.cursor).ok_or_else(|| {
-            Refusal::not_found(format!("conflict {id} is not in this node's ledger; list from the beginning"))
+        record.ok_or_else(|| {
+            Refusal::not_found(format!(
+                "conflict {id} is not in this node's ledger; it may have been evicted by the age or size limit, so \
+                 list from the beginning"
+            ))
         })
     }
 
-    /// Writes a lost value again. If the future is dropped, the value may still be written.
-    pub async fn restore_conflict(self: &Arc<Node>, id: &str) -> Result<RestoredConflict, Refusal> {
-        let id: LossId =
-            id.parse().map_err(|error: lc_member::ledger::NotALossId| Refusal::invalid(error.to_string()))?;
-        let record = self.read_records(|member| member.conflict(id)).map_err(Refusal::unavailable)?;
-        let record = record.ok_or_else(|| {
-            Refusal::not_found(format!(
-                "conflict {id} is not in this node's ledger; it may have been evicted by the age or size limit"
-            ))
-        })?;
+    /// The value that a restore would replace. Safe to cancel.
+    pub async fn current_of_conflict(self: &Arc<Node>, id: &str) -> Result<CurrentValue, Refusal> {
+        let record = self.loss(id)?;
+        let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
+        let (mut caller, keys) = (Caller::system(OPERATOR), [&record.key[..]]);
+        let current = connection.perform(&mut caller, |caller, it| {
+            caller.read(it, Operation { name: "conflicts show", keys: &keys }, |view| current_value(view, &record))
+        });
+        current.await.map_err(Refusal::unavailable)
+    }
+
+    /// Writes a lost value again: with `over`, only if that is the current value's context. If the future is dropped,
+    /// the value may still be written.
+    pub async fn restore_conflict(self: &Arc<Node>, id: &str, over: Option<&str>) -> Result<RestoredConflict, Refusal> {
+        let record = self.loss(id)?;
         let mut connection = self.connect(ClientInfo { address: "operator".to_owned(), ..ClientInfo::default() });
         let (mut caller, keys) = (Caller::system(OPERATOR), [&record.key[..]]);
         let restored = connection.perform(&mut caller, |caller, it| {
             let operation = Operation { name: "conflicts restore", keys: &keys };
+            let restore = |txn: &mut Txn<'_>| -> Result<bool, Error> {
+                if let Some(over) = over
+                    && current_value(&txn.view(), &record)?.context != over
+                {
+                    return Ok(false);
+                }
+                record.restore(txn).map(|_| true)
+            };
             // The first check's error names the primary.
-            match it.check_primary(&keys).and_then(|()| caller.write(it, operation, |txn| record.restore(txn))) {
+            match it.check_primary(&keys).and_then(|()| caller.write(it, operation, restore)) {
                 Err(Error::Later) => Err(Error::Later),
                 executed => Ok(executed),
             }
         });
-        restored
-            .await
-            .map_err(|error| Refusal::new(RefusalKind::Unknown, error.to_string()))?
-            .map_err(Refusal::invalid)?;
-        Ok(RestoredConflict { id: id.to_string(), key: text_or_base64(&record.key), field: field(&record) })
+        let executed = restored.await.map_err(|error| Refusal::new(RefusalKind::Unknown, error.to_string()))?;
+        if !executed.map_err(Refusal::invalid)? {
+            let text = "the key has changed since it was read, so nothing was restored; look at its current value";
+            return Err(Refusal::new(RefusalKind::Conflict, text));
+        }
+        Ok(RestoredConflict { id: record.id.to_string(), key: text_or_base64(&record.key), field: field(&record) })
     }
 
     fn shown_loss(&self, loss: &LossRecord) -> Conflict {
+        let side = |kept: &KeptValue| Side {
+            dot: format!("{}-{}", kept.dot.replica.0, kept.dot.seq),
+            region: self.region_of(kept.dot.replica.node().0),
+            replica: kept.dot.replica.to_string(),
+            at_ms: kept.hlc.ms(),
+            value: text_or_base64(&kept.shown),
+            value_bytes: kept.value_bytes,
+            whole: kept.value.is_some(),
+        };
         Conflict {
             id: loss.id.to_string(),
             cursor: loss.cursor.to_string(),
@@ -80,28 +109,37 @@ impl Node {
             rule: loss.rule.clone(),
             clock_gap_ms: loss.clock_gap_ms,
             noted_ms: loss.noted_hlc.ms(),
-            winner: self.side(&loss.winner),
-            loser: self.side(&loss.loser),
-        }
-    }
-
-    fn side(&self, kept: &KeptValue) -> Side {
-        Side {
-            dot: format!("{}-{}", kept.dot.replica.0, kept.dot.seq),
-            region: self.region_of(kept.dot.replica.node().0),
-            replica: kept.dot.replica.to_string(),
-            at_ms: kept.hlc.ms(),
-            value: text_or_base64(&kept.shown),
-            value_bytes: kept.value_bytes,
-            whole: kept.value.is_some(),
+            winner: side(&loss.winner),
+            loser: side(&loss.loser),
         }
     }
 }
 
+fn current_value(view: &View<'_>, loss: &LossRecord) -> Result<CurrentValue, Error> {
+    let (key, kind) = (&loss.key[..], view.kind(&loss.key)?);
+    let is_same_kind = kind == Some(loss.kind);
+    let value = match loss.kind {
+        _ if !is_same_kind => None,
+        Kind::String => view.string(key)?,
+        Kind::Json => view.json_text(key)?,
+        kind if view.element(key, kind, &loss.field)?.is_some() => view.element_text(key, kind, &loss.field)?,
+        _ => None,
+    };
+    // A write to another field does not count as a change, but any write to a record of another type does.
+    let mut context = Digest(if is_same_kind { 0 } else { view.key_state(key)? });
+    context.replace(key, None, value.as_deref());
+    Ok(CurrentValue {
+        kind: kind.map(|kind| kind.name().to_owned()),
+        whole: value.as_ref().is_none_or(|value| value.len() <= PREVIEW_BYTES_MAX),
+        value: value.map(|value| text_or_base64(&value[..value.len().min(PREVIEW_BYTES_MAX)])),
+        context: format!("{:032x}", context.0),
+    })
+}
+
 fn field(loss: &LossRecord) -> Option<ByteString> {
     match loss.kind {
-        lc_crdt::Kind::String => None,
-        lc_crdt::Kind::Json => Some(ByteString::Text(lc_db::json::path_of(&loss.field))),
+        Kind::String => None,
+        Kind::Json => Some(ByteString::Text(lc_db::json::path_of(&loss.field))),
         _ => Some(text_or_base64(&loss.field)),
     }
 }

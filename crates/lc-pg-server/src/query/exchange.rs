@@ -10,6 +10,8 @@ const ROWS_MAX: usize = 1000;
 /// Of all rows, column names and notices. Also the part of any one message that is read.
 const BYTES_MAX: usize = 2 << 20;
 const TIMEOUT: &str = "25s";
+/// `transaction_resolution_unknown` and `statement_completion_unknown`.
+const UNKNOWN_OUTCOMES: [&str; 2] = ["08007", "40003"];
 /// A message's kind and length.
 const HEAD_BYTES: usize = 5;
 
@@ -28,12 +30,12 @@ pub(super) struct Exchange {
 
 impl Exchange {
     /// No text may contain NUL.
-    pub fn new(user: &str, SqlQuery { database, sql }: &SqlQuery) -> Exchange {
+    pub fn new(user: &str, SqlQuery { database, sql, id }: &SqlQuery) -> Exchange {
         let frame = |kind: &[u8], body: &str| [kind, &(body.len() as u32 + 4).to_be_bytes(), body.as_bytes()].concat();
         let startup = [
             ["user", user],
             ["database", database],
-            ["application_name", "HTTP API"],
+            ["application_name", id.as_deref().unwrap_or("HTTP API")],
             ["client_encoding", "UTF8"],
             ["statement_timeout", TIMEOUT],
         ];
@@ -50,7 +52,14 @@ impl Exchange {
     pub fn results(self) -> SqlResults {
         let lost =
             (self.ready_count < 2).then(|| fields(b"C08007\0Mthe session has ended early; its outcome is unknown"));
-        SqlResults { error: self.results.error.or(lost), ..self.results }
+        let error = self.results.error.or(lost);
+        // A session that ends here may have committed at its primary.
+        let outcome_unknown =
+            self.ready_count == 1 || error.as_ref().is_some_and(|it| UNKNOWN_OUTCOMES.contains(&it.code.as_str()));
+        // Without `BEGIN`, the statements of one query are a transaction too.
+        let is_undone = error.is_some() && self.results.results.last().is_some_and(|last| last.tag != "COMMIT");
+        let rolled_back = !outcome_unknown && (self.results.rolled_back || is_undone);
+        SqlResults { error, rolled_back, outcome_unknown, ..self.results }
     }
 
     /// The length of the current message, as far as it is known.
@@ -81,6 +90,12 @@ impl Exchange {
             _ => {}
         }
     }
+}
+
+/// The answer to a query whose id the node has seen before.
+pub(super) fn repeated() -> SqlResults {
+    let error = fields(b"C08007\0Mthis query has arrived twice, and was not run again; its first reply may be lost");
+    SqlResults { error: Some(error), outcome_unknown: true, ..SqlResults::default() }
 }
 
 impl lc_pg::Stream for Exchange {}

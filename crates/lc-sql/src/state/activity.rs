@@ -74,6 +74,18 @@ impl IndexProgress {
     }
 }
 
+impl Activity {
+    /// How far the running index build or `COPY` is.
+    pub fn progress_text(&self) -> Option<String> {
+        let of_index = |it: &IndexProgress| match (100 * it.rows_done).checked_div(it.rows_total) {
+            Some(percent) => format!("{}, {} %", it.phase, percent.min(100)),
+            None => it.phase.to_string(),
+        };
+        let text = self.progress.as_ref().map(of_index).or(self.copy.map(|it| format!("{} rows copied", it.rows)));
+        text.filter(|_| self.state == "active")
+    }
+}
+
 impl State {
     pub(crate) fn show_progress(&self, progress: &IndexProgress) {
         self.process.activity.lock().progress = Some(progress.clone());

@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use lc_api::to_json;
-use lc_http::{Problem, SqlRequest};
+use lc_http::errors::Kind;
+use lc_http::{Problem, SqlPart, SqlRequest};
 use lc_net::ListenerTls;
 use lc_node::Sample;
-use lc_pg_server::{Counts, DatabaseHealth, Listener, Settings, SqlServer};
+use lc_pg_server::{Counts, DatabaseHealth, Listener, Listing, Settings, SqlServer};
 use lc_watch::SqlDatabase;
 
 use super::metrics::{
@@ -34,11 +35,21 @@ pub async fn serve(server: Arc<SqlServer>, listener: Option<Listener>, stop: imp
 /// If the future is dropped, a query ends as if its client had disconnected.
 pub async fn answer(server: &Arc<SqlServer>, request: SqlRequest) -> Result<serde_json::Value, Problem> {
     let body = match request {
-        SqlRequest::Databases => server.databases().await.map(|it| to_json(&it)),
+        SqlRequest::Databases { user } => server.databases(user).await.map(|it| to_json(&it)),
+        SqlRequest::List { user, database, part } => match part {
+            SqlPart::Tables => server.list(user, database, Listing::Tables).await.map(|it| to_json(&it)),
+            SqlPart::Sizes => server.list(user, database, Listing::Sizes).await.map(|it| to_json(&it)),
+            SqlPart::Sessions => server.list_sessions(user, database).await.map(|it| to_json(&it)),
+        },
         SqlRequest::Statements(database) => server.slowest(database).await.map(|it| to_json(&it)),
         SqlRequest::Query { user, query } => server.query(user, query).await.map(|it| to_json(&it)),
     };
-    body.map_err(|error| Problem::unavailable(&error.message))
+    body.map_err(|error| match error.state.code() {
+        "42501" => Problem::new(Kind::FORBIDDEN, &error.message),
+        "3D000" => Problem::not_found(&error.message),
+        "XX000" => Problem::new(Kind::INTERNAL, &error.message),
+        _ => Problem::unavailable(&error.message),
+    })
 }
 
 pub fn samples(server: &SqlServer) -> Vec<Sample> {

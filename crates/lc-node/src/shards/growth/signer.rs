@@ -127,8 +127,12 @@ fn sign(node: &Node, subject: &Subject) -> Result<String, Refusal> {
 
 fn authority(node: &Node) -> Result<Authority, Refusal> {
     let Some(key_file) = &node.config.authority_key_file else {
-        let text =
-            "this node does not have the CA key ([link] authority_key_file); send the request to a node that has it";
+        let text = if node.control_plane.catalogue().active_nodes().count() == 1 && !super::needs_links(node) {
+            "a single server cannot add nodes: stop it, and run `lightcone cluster init` with its data directory. If \
+             that was done, set [link] authority_key_file"
+        } else {
+            "this node does not have the CA key ([link] authority_key_file); send the request to a node that has it"
+        };
         return Err(Refusal::new(RefusalKind::NotOffered, text));
     };
     Authority::load(&read(&node.config.link.authority_file)?, &read(key_file)?).map_err(Refusal::unavailable)

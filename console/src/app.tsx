@@ -1,8 +1,8 @@
 import type { ComponentType } from "preact";
 import { useEffect, useRef } from "preact/hooks";
 import type { Overview } from "./api/bodies.ts";
+import { credential, keepCredential } from "./api/credential.ts";
 import { type Live, LiveContext, useLive } from "./api/live.ts";
-import { keepToken, token } from "./api/token.ts";
 import { AvailabilityPage } from "./availability/availability_page.tsx";
 import { BackupsPage } from "./backups/backups_page.tsx";
 import { ConflictsPage } from "./conflicts/conflicts_page.tsx";
@@ -72,8 +72,13 @@ const MENU: Record<string, Page[]> = {
 
 export function App() {
   const live = useLive();
-  if (live.problem?.status === 401) return <SignIn refused={token() !== null} />;
-  if (live.problem?.status === 403 && token() !== null) return <SignIn refused why={live.problem.message} />;
+  const shown = credential();
+  if (live.signingIn && shown !== null) return <SignIn refusal={null} />;
+  if (live.problem?.status === 401) {
+    const rejected = shown?.user === null ? "token" : "user or password";
+    return <SignIn refusal={shown && `This node rejected the ${rejected}.`} />;
+  }
+  if (live.problem?.status === 403 && shown !== null) return <SignIn refusal={live.problem.message} />;
   if (live.overview === null) return <Waiting live={live} />;
   return (
     <LiveContext.Provider value={live}>
@@ -151,8 +156,8 @@ function Visitor({ overview }: { overview: Overview }) {
       <span>Connected to {overview.region}</span>
       <span>version {overview.version}</span>
       {overview.access === "read" && <span class="tag">read only</span>}
-      {token() !== null && (
-        <button type="button" class="plain" onClick={() => keepToken(null)}>
+      {credential() !== null && (
+        <button type="button" class="plain" onClick={() => keepCredential(null)}>
           Sign out
         </button>
       )}

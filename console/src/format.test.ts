@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { spoken } from "./data/receipt.ts";
 import { words } from "./data/words.ts";
-import { bytes, count, duration, listed, money, rate } from "./format.ts";
-import { segment, withinTable } from "./value.ts";
+import { bytes, count, duration, listed, money, rate, sentence } from "./format.ts";
+import { ledgerText, segment, withinTable } from "./value.ts";
 
 test("an unknown number is never shown as 0", () => {
   assert.deepEqual([count(null), duration(null), bytes(null), money(null), rate(null)], Array(5).fill("unknown"));
@@ -61,4 +61,16 @@ test("names of records become paths, whatever bytes they have", () => {
   assert.equal(segment("a/b c"), "a%2Fb%20c");
   assert.equal(segment({ base64: "/wA=" }), "%ff%00");
   assert.deepEqual([withinTable("orders:7", "orders"), withinTable("a:7", "default")], ["7", "a:7"]);
+});
+
+test("a sentence does not change the name with which it begins", () => {
+  const texts = ["us-east, for all regions", "oslo's node", "ack=local: too weak", "read-only users"];
+  const shown = texts.map((text) => sentence(text, ["us-east", "oslo"]));
+  assert.deepEqual(shown, [...texts.slice(0, 3), "Read-only users"]);
+});
+
+test("a score of the conflict ledger is shown as a number", () => {
+  const two = "\0\0\0\0\0\0\0@";
+  assert.deepEqual([ledgerText({ base64: "AAAAAAAA8D8=" }, "zset"), ledgerText(two, "zset")], ["1", "2"]);
+  assert.equal(ledgerText(two, "string"), two);
 });

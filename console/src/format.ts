@@ -76,3 +76,9 @@ export function moment(at_ms: number): string {
 export function listed(names: string[]): string {
   return names.length < 2 ? names.join("") : `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;
 }
+
+/** The HTTP API's details begin in lower case, because logs put something before them. A name or a setting stays as it is. */
+export function sentence(text: string, names: string[]): string {
+  const first = /^[^\s,:;']*/.exec(text)?.[0] ?? "";
+  return names.includes(first) || /[=@_]/.test(first) ? text : text.charAt(0).toUpperCase() + text.slice(1);
+}

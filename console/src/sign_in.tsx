@@ -1,13 +1,14 @@
 import { useState } from "preact/hooks";
-import { keepToken } from "./api/token.ts";
+import { keepCredential } from "./api/credential.ts";
 
-/** Asks for the node's token, or a user and its password. `refused`: the last attempt failed, perhaps with a reason. */
-export function SignIn({ refused, why }: { refused: boolean; why?: string }) {
+/** Asks for the node's token, or a user and its password. `refusal` says why the last attempt failed. */
+export function SignIn({ refusal }: { refusal: string | null }) {
   const [text, setText] = useState("");
   const [user, setUser] = useState("");
   const submit = (event: Event) => {
     event.preventDefault();
-    if (text.trim() !== "") keepToken(user.trim() === "" ? text.trim() : `${user.trim()}:${text}`);
+    if (user.trim() !== "") keepCredential({ user: user.trim(), secret: text });
+    else if (text.trim() !== "") keepCredential({ user: null, secret: text.trim() });
   };
   return (
     <form class="sign-in card" onSubmit={submit}>
@@ -31,9 +32,9 @@ export function SignIn({ refused, why }: { refused: boolean; why?: string }) {
           onInput={(event) => setText(event.currentTarget.value)}
         />
       </label>
-      {refused && (
+      {refusal !== null && (
         <p class="notice bad" role="alert">
-          {why ?? `This node rejected the ${user.trim() === "" ? "token" : "user or password"}.`}
+          {refusal}
         </p>
       )}
       <button type="submit" class="main">

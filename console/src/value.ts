@@ -23,3 +23,12 @@ export function withinTable(key: Value, table: string): Value {
   if (typeof key !== "string" || table === "default") return key;
   return key.startsWith(`${table}:`) ? key.slice(table.length + 1) : key;
 }
+
+/** A value of the conflict ledger, which keeps the score of a sorted set as a little-endian double. */
+export function ledgerText(value: Value, kind: string): string {
+  if (kind !== "zset") return text(value);
+  const bytes = isBytes(value)
+    ? Uint8Array.from(atob(value.base64), (it) => it.charCodeAt(0))
+    : new TextEncoder().encode(value);
+  return bytes.length === 8 ? String(new DataView(bytes.buffer).getFloat64(0, true)) : text(value);
+}

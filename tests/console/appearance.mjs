@@ -11,7 +11,7 @@ const PAGES = [
   "data/shelf/chat",
   "tables",
   "tables/orders",
-  "tables/new",
+  "tables/_new",
   "loss",
   "conflicts",
   "data",

@@ -1,4 +1,5 @@
 import { hold } from "./checks.mjs";
+import { shows } from "./rows.mjs";
 import { comes } from "./world.mjs";
 
 /**
@@ -24,4 +25,23 @@ export async function conflictIsPutBack(page, world) {
   await conflict.getByText("Restored as a new write").waitFor();
   const isBack = async () => (await world.read("eu-west", "default", "plan")) === "ship on Monday";
   hold(await comes(isBack), "the value that lost is put back, and eu-west reads it");
+  await shows(conflict.locator(".lost"), /current value/, "the card says that the loser is the current value");
+
+  await world.write("us-east", "default", "plan", "ship today");
+  await shows(conflict.locator(".now"), /ship today/, "the card shows a newer value");
+  // The card does not learn of the next write.
+  await page.route("**/current", (route) => route.abort());
+  await conflict.getByText("unreachable").waitFor();
+  await world.write("us-east", "default", "plan", "shipped");
+  const restore = async () => {
+    await conflict.getByRole("button", { name: "Restore us-east's value" }).click();
+    await conflict.getByRole("button", { name: "Replace the current value?" }).click();
+  };
+  await restore();
+  await conflict.getByText("has changed since it was read").waitFor();
+  await page.unroute("**/current");
+  hold((await world.read("us-east", "default", "plan")) === "shipped", "a restore spares a value that was not shown");
+  await conflict.locator(".now").getByText("shipped").waitFor();
+  await restore();
+  hold(await comes(isBack), "and replaces it once it was shown");
 }

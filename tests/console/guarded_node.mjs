@@ -1,4 +1,4 @@
-// A node that asks for a token, alone in its cluster.
+// Nodes that are alone: one that asks for a token, and a single server.
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
@@ -28,15 +28,37 @@ export async function withGuardedNode(lightcone, act) {
   const settings = join(folder, "node.toml");
   const tokens = '[http]\ntoken_file = "full.token"\nread_token_file = "read.token"';
   await writeFile(settings, (await readFile(settings, "utf8")).replace("[http]", tokens));
-  const node = spawn(lightcone, ["server", "--config", settings], { stdio: "ignore" });
+  await serve(spawn(lightcone, ["server", "--config", settings], { stdio: "ignore" }), `http://${http}`, home, act);
+}
+
+/**
+ * The same with `lightcone start`.
+ * @param {string} lightcone
+ * @param {(address: string, sqlPort: number) => Promise<void>} act
+ */
+export async function withSingleServer(lightcone, act) {
+  const home = await mkdtemp(join(tmpdir(), "lightcone-console-"));
+  const [sql, resp, http] = await sparePorts(3);
+  const ports = ["--sql-port", `${sql}`, "--resp-port", `${resp}`, "--http-port", `${http}`];
+  const node = spawn(lightcone, ["start", "--data", join(home, "node"), ...ports], { stdio: "ignore" });
+  await serve(node, `http://127.0.0.1:${http}`, home, (address) => act(address, Number(sql)));
+}
+
+/**
+ * @param {import("node:child_process").ChildProcess} node
+ * @param {string} address
+ * @param {string} home The folder to remove afterwards.
+ * @param {(address: string) => Promise<void>} act
+ */
+async function serve(node, address, home, act) {
   try {
     const isHealthy = () =>
-      fetch(`http://${http}/health`).then(
+      fetch(`${address}/health`).then(
         ({ ok }) => ok,
         () => false,
       );
-    if (!(await comes(isHealthy))) throw new Error("a node with a token does not start");
-    await act(`http://${http}`);
+    if (!(await comes(isHealthy))) throw new Error("the node does not start");
+    await act(address);
   } finally {
     const isOver = node.exitCode === null ? once(node, "exit") : undefined;
     node.kill();
@@ -55,4 +77,16 @@ export async function sparePorts(count) {
   const ports = servers.map((server) => /** @type {import("node:net").AddressInfo} */ (server.address()).port);
   await Promise.all(servers.map((server) => once(server.close(), "close")));
   return ports;
+}
+
+/**
+ * A request with a token, or with `USER:PASSWORD`.
+ * @param {string} url
+ * @param {string} method
+ * @param {unknown} [body]
+ * @returns {Promise<any>}
+ */
+export async function send(url, method, body, token = FULL) {
+  const headers = { Authorization: `Bearer ${token}`, "Content-Type": "application/json" };
+  return (await fetch(url, { method, headers, body: body === undefined ? null : JSON.stringify(body) })).json();
 }

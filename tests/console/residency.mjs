@@ -66,7 +66,7 @@ export async function usersAreManaged(page, world) {
   await page.getByLabel("Name of the user").fill("support");
   await page.getByLabel("Rules").fill("+@read ~guests:*");
   await page.getByRole("button", { name: "Add", exact: true }).click();
-  await page.getByText("The password is shown only now").waitFor();
+  await page.getByText("The password of support is shown only now").waitFor();
   const row = page.getByRole("row").filter({ hasText: "~guests:*" });
   await row.getByRole("button", { name: "Disable" }).click();
   await row.getByRole("button", { name: "Enable" }).waitFor();

@@ -19,9 +19,11 @@ import { mapShowsRoutes } from "./routing.mjs";
 import { shardsAreShown } from "./shards.mjs";
 import { tokensAreAsked } from "./sign_in.mjs";
 import { statementsAreRun } from "./sql.mjs";
+import { runsAreReported } from "./sql_editor.mjs";
 import { strandedWriteIsReplayed } from "./stranded.mjs";
 import { cacheLimitIsShown, dialsAreTurned } from "./tables.mjs";
 import { trafficIsShown } from "./traffic.mjs";
+import { usersSeeTheirPart } from "./users.mjs";
 import { TIMEOUT_MS, World } from "./world.mjs";
 
 const { values: options } = parseArgs({ options: { world: { type: "string" }, pictures: { type: "string" } } });
@@ -57,6 +59,8 @@ try {
     shardsAreShown,
     everyoneCanUseIt,
     tokensAreAsked,
+    runsAreReported,
+    usersSeeTheirPart,
   ]) {
     // A scenario that cannot continue fails, and the next one still runs.
     await scenario(page, world).catch((error) => hold(false, `${scenario.name}: ${error.message.split("\n")[0]}`));

@@ -19,7 +19,7 @@ export async function strandedWriteIsReplayed(page, world) {
   await page.goto(`${world.endpoint("us-east")}/#/nodes`);
   const node = page.getByRole("row").filter({ hasText: "ap-northeast" });
   await node.getByText("accepts writes").waitFor();
-  for (const figure of [/^\d+ % of a core$/, /^[\d.]+ [MG]i?B of [\d.]+ [MGT]i?B$/, /B, [\d.]+ [MGT]i?B free$/]) {
+  for (const figure of [/^\d+ % of a core$/, /^[\d.]+ [MG]i?B of [\d.]+ [MGT]i?B$/, /B [\d.]+ [MGT]i?B free$/]) {
     await node.getByText(figure).waitFor();
   }
   hold(true, "another node's processor, memory and disk are shown");

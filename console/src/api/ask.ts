@@ -1,6 +1,6 @@
+import { authorization, credential } from "./credential.ts";
 import { Problem } from "./problem.ts";
 import { chosenShard } from "./shard.ts";
-import { token } from "./token.ts";
 
 export type Verb = "GET" | "POST" | "PUT" | "PATCH" | "DELETE";
 
@@ -20,8 +20,8 @@ export const LONG: Terms = { within_ms: 3_600_000 };
 export async function ask<Answer>(verb: Verb, path: string, body?: unknown, terms: Terms = {}): Promise<Answer> {
   const headers = new Headers({ Accept: "application/json" });
   if (terms.ifMatch !== undefined) headers.set("If-Match", `"${terms.ifMatch}"`);
-  const shown = token();
-  if (shown !== null) headers.set("Authorization", `Bearer ${shown}`);
+  const shown = credential();
+  if (shown !== null) headers.set("Authorization", authorization(shown));
   const shard = terms.shard?.toString() ?? chosenShard();
   if (shard !== null) headers.set("Lightcone-Shard", shard);
   const signal = AbortSignal.timeout(terms.within_ms ?? TIMEOUT_MS);

@@ -54,6 +54,8 @@ export function useDoing<Result, Given extends unknown[] = []>(
   act: (...given: Given) => Promise<Result>,
 ): Doing<Result, Given> {
   const [running, setRunning] = useState(false);
+  // A second click can come before the page has been drawn again.
+  const isBusy = useRef(false);
   const [result, setResult] = useState<Result | null>(null);
   const [problem, setProblem] = useState<Problem | null>(null);
   const clear = () => {
@@ -61,7 +63,8 @@ export function useDoing<Result, Given extends unknown[] = []>(
     setProblem(null);
   };
   const start = async (...given: Given) => {
-    if (running) return;
+    if (isBusy.current) return;
+    isBusy.current = true;
     clear();
     setRunning(true);
     try {
@@ -69,6 +72,7 @@ export function useDoing<Result, Given extends unknown[] = []>(
     } catch (error) {
       setProblem(Problem.from(error));
     }
+    isBusy.current = false;
     setRunning(false);
   };
   return { start, running, result, problem, clear };

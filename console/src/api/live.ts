@@ -3,8 +3,8 @@ import { createContext } from "preact";
 import { useContext, useEffect, useState } from "preact/hooks";
 import { ask } from "./ask.ts";
 import type { Overview } from "./bodies.ts";
+import { onCredential } from "./credential.ts";
 import { Problem } from "./problem.ts";
-import { onToken, token } from "./token.ts";
 
 export interface Live {
   /** The last answer, however old it is. */
@@ -13,9 +13,11 @@ export interface Live {
   problem: Problem | null;
   /** When the last answer came, by this browser's clock. */
   answered_ms: number | null;
+  /** Whether the credential has changed, and the node has not answered since. */
+  signingIn: boolean;
 }
 
-const NOTHING: Live = { overview: null, problem: null, answered_ms: null };
+const NOTHING: Live = { overview: null, problem: null, answered_ms: null, signingIn: false };
 
 export const LiveContext = createContext<Live>(NOTHING);
 
@@ -34,26 +36,39 @@ export function useMayChange(): boolean {
 export function useLive(): Live {
   const [live, setLive] = useState(NOTHING);
   useEffect(() => {
-    let refused: string | null | undefined;
-    const asked = repeatedly(ASK_EVERY_MS, async () => {
-      // A token that was refused once is not shown again and again: the node counts and logs that.
-      if (refused !== undefined && refused === token()) return;
-      try {
-        const overview = await ask<Overview>("GET", "/v1/overview", undefined, { within_ms: TIMEOUT_MS });
-        setLive({ overview, problem: null, answered_ms: Date.now() });
-      } catch (error) {
-        const problem = Problem.from(error);
-        refused = problem.status === 401 || problem.status === 403 ? token() : undefined;
-        setLive((before) => ({ ...before, problem }));
-      }
+    let stop = follow(setLive);
+    const forget = onCredential(() => {
+      stop();
+      // Nothing of the previous visitor stays on the screen.
+      setLive({ ...NOTHING, signingIn: true });
+      stop = follow(setLive);
     });
-    const forget = onToken(asked.now);
     return () => {
       forget();
-      asked.stop();
+      stop();
     };
   }, []);
   return live;
+}
+
+/** Asks for the overview until the node refuses the credential, or the returned function is called. */
+function follow(setLive: (change: (before: Live) => Live) => void): () => void {
+  let wanted = true;
+  const asked = repeatedly(ASK_EVERY_MS, async () => {
+    try {
+      const overview = await ask<Overview>("GET", "/v1/overview", undefined, { within_ms: TIMEOUT_MS });
+      if (wanted) setLive(() => ({ overview, problem: null, answered_ms: Date.now(), signingIn: false }));
+    } catch (error) {
+      const problem = Problem.from(error);
+      // Only the visitor repeats a refused sign-in: the node counts and logs each one.
+      if (problem.status === 401 || problem.status === 403) asked.stop();
+      if (wanted) setLive((before) => ({ ...before, problem, signingIn: false }));
+    }
+  });
+  return () => {
+    wanted = false;
+    asked.stop();
+  };
 }
 
 /** Does something, waits, and does it again, but not while nobody sees the page. */
@@ -61,13 +76,16 @@ export function repeatedly(every_ms: number, act: () => Promise<void>): { now: (
   let timer: number | undefined;
   let running = false;
   let stopped = false;
+  // A turn that began before a change may not show it.
+  let isOutdated = false;
   const turn = async () => {
     clearTimeout(timer);
+    isOutdated = running;
     if (running || stopped || document.hidden) return;
     running = true;
     await act();
     running = false;
-    if (!stopped) timer = setTimeout(turn, every_ms);
+    if (!stopped) timer = setTimeout(turn, isOutdated ? 0 : every_ms);
   };
   const now = () => void turn();
   document.addEventListener("visibilitychange", now);

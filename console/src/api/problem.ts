@@ -9,6 +9,11 @@ export class Problem extends Error {
     super(detail);
   }
 
+  /** Whether a request that changes something may have done so. */
+  get isOutcomeUnknown(): boolean {
+    return this.status === 0 || (this.status >= 500 && this.code !== "unavailable");
+  }
+
   static async of(answer: Response): Promise<Problem> {
     const body: { code?: string; detail?: string; title?: string } = await answer.json().catch(() => ({}));
     const detail = body.detail ?? body.title ?? `The node responded with ${answer.status} ${answer.statusText}.`;

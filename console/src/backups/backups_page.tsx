@@ -3,7 +3,7 @@ import type { ArchiveStatus, LatestBackups, RegionBackups, SilentNode } from "..
 import { about, bytes, duration, listed } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Empty, Refusal } from "../parts/notices.tsx";
-import { sentence } from "../parts/prose.tsx";
+import { Prose } from "../parts/prose.tsx";
 import { nodeName, ofShard, SilentNodes } from "../parts/silent_nodes.tsx";
 import { OLD_MS, warning } from "./age.ts";
 
@@ -22,7 +22,7 @@ export function BackupsPage() {
       <Refusal problem={problem} />
       {text !== null && (
         <p class="notice bad" role="alert">
-          {sentence(text)}.
+          <Prose text={text} />.
         </p>
       )}
       {answer !== null && (

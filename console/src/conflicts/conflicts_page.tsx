@@ -1,11 +1,13 @@
 import { ask, path } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
-import type { Conflict, ListedTable, Side } from "../api/bodies.ts";
+import type { Conflict, CurrentValue, ListedTable, Side } from "../api/bodies.ts";
 import { useMayChange, useOverview } from "../api/live.ts";
 import { bytes, count, duration, moment } from "../format.ts";
 import { link } from "../page.ts";
 import { Done, Empty, Refusal } from "../parts/notices.tsx";
-import { text, withinTable } from "../value.ts";
+import { useSeen } from "../parts/seen.ts";
+import { Sure } from "../parts/sure.tsx";
+import { ledgerText, text, withinTable } from "../value.ts";
 import { useLedger } from "./ledger.ts";
 
 /** Writes that lost to concurrent ones, each with the one that won. */
@@ -54,11 +56,25 @@ export function ConflictsPage({ rest: [table] }: { rest: string[] }) {
 
 function Pair({ conflict }: { conflict: Conflict }) {
   const { id, table, key, field, noted_ms, rule, clock_gap_ms, winner, loser } = conflict;
-  const mayChange = useMayChange();
-  const restore = useDoing(() => ask("POST", path`/v1/conflicts/${id}/restore`));
+  const [card, seen] = useSeen<HTMLElement>();
+  const {
+    answer: current,
+    problem,
+    again,
+  } = useAsked<CurrentValue>(seen ? path`/v1/conflicts/${id}/current` : null, 5000);
+  const holds = (side: Side) =>
+    current?.kind === conflict.kind &&
+    current.whole &&
+    side.whole &&
+    JSON.stringify(current.value) === JSON.stringify(side.value);
+  const restore = useDoing((over: string) =>
+    ask("POST", path`/v1/conflicts/${id}/restore?over=${over}`).finally(again),
+  );
+  const mayRestore = useMayChange() && loser.whole && current !== null && !holds(loser);
+  const title = `Restore ${loser.region === null ? "the losing" : `${loser.region}'s`} value`;
   const within = withinTable(key, table);
   return (
-    <article class="card conflict" data-conflict={id}>
+    <article ref={card} class="card conflict" data-conflict={id}>
       <header>
         <h2>
           {typeof within === "string" ? <a href={link("data", table, within)}>{text(key)}</a> : text(key)}
@@ -69,31 +85,54 @@ function Pair({ conflict }: { conflict: Conflict }) {
         </span>
       </header>
       <div class="sides">
-        <Kept title="Won" side={winner} />
-        <Kept title="Lost" side={loser} />
+        <Kept title="Won" side={winner} kind={conflict.kind} isCurrent={holds(winner)} />
+        <Kept title="Lost" side={loser} kind={conflict.kind} isCurrent={holds(loser)} />
+        {current !== null && !holds(winner) && !holds(loser) && <Now current={current} kind={conflict.kind} />}
       </div>
-      <Refusal problem={restore.problem} />
-      {restore.result !== null ? (
-        <Done>Restored as a new write, which replicates to all regions.</Done>
-      ) : (
-        mayChange &&
-        loser.whole && (
-          <button type="button" onClick={restore.start} disabled={restore.running}>
-            Restore {loser.region === null ? "the losing" : `${loser.region}'s`} value
-          </button>
-        )
+      <Refusal problem={restore.problem ?? problem} />
+      {restore.result !== null && <Done>Restored as a new write, which replicates to all regions.</Done>}
+      {mayRestore && holds(winner) && (
+        <button type="button" onClick={() => restore.start(current.context)} disabled={restore.running}>
+          {title}
+        </button>
+      )}
+      {mayRestore && !holds(winner) && (
+        <Sure
+          key={current.context}
+          title={title}
+          question="Replace the current value?"
+          act={() => restore.start(current.context)}
+          disabled={restore.running}
+        />
       )}
     </article>
   );
 }
 
-function Kept({ title, side }: { title: string; side: Side }) {
+/** A current value that is neither of the two, or cannot be compared with them. */
+function Now({ current, kind }: { current: CurrentValue; kind: string }) {
+  const isRetyped = current.kind !== null && current.kind !== kind;
+  return (
+    <section class="now">
+      <h3>Now</h3>
+      {current.value === null ? (
+        <p>{isRetyped ? `The key has the type ${current.kind}.` : "Deleted."}</p>
+      ) : (
+        <pre>{ledgerText(current.value, kind)}</pre>
+      )}
+      {!current.whole && <small>truncated</small>}
+    </section>
+  );
+}
+
+function Kept({ title, side, kind, isCurrent }: { title: string; side: Side; kind: string; isCurrent: boolean }) {
   return (
     <section class={title === "Won" ? "won" : "lost"}>
       <h3>
         {title} <span>{side.region ?? "a removed region"}</span> <time>{moment(side.at_ms)}</time>
       </h3>
-      <pre>{text(side.value)}</pre>
+      <pre>{ledgerText(side.value, kind)}</pre>
+      {isCurrent && <span class="tag">current value</span>}
       {!side.whole && <small>truncated from {bytes(side.value_bytes)}; too large to keep in full</small>}
     </section>
   );

@@ -1,5 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type { Value } from "../api/bodies.ts";
+import { credential } from "../api/credential.ts";
 import { Problem } from "../api/problem.ts";
 import { link } from "../page.ts";
 import { Empty, Refusal } from "../parts/notices.tsx";
@@ -93,6 +94,9 @@ export function KeyList({ table, tables, chosen, changes }: Properties) {
 }
 
 function Nothing({ table, search }: { table: string; search: string }) {
+  const user = credential()?.user;
+  // The node leaves out the keys that a user may not read.
+  if (user) return <Empty title="No records to show">The list has only the keys that {user} may read.</Empty>;
   if (search !== "") return <Empty title="No such key">Try a part of the key, or choose another table.</Empty>;
   const example = table === "default" ? "greeting" : `${table}:1`;
   return (

@@ -8,7 +8,7 @@ import { headline } from "../map/headline.ts";
 import { WorldMap } from "../map/world_map.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Done, Refusal } from "../parts/notices.tsx";
-import { sentence } from "../parts/prose.tsx";
+import { Prose } from "../parts/prose.tsx";
 import { useRoutes } from "../traffic/routes.ts";
 import type { Order } from "./order.ts";
 
@@ -41,7 +41,11 @@ export function FaultsPage() {
         </button>
       </div>
       <Refusal problem={obey.problem ?? problem} />
-      {obey.result !== null && <Done>{sentence(obey.result)}</Done>}
+      {obey.result !== null && (
+        <Done>
+          <Prose text={obey.result} />
+        </Done>
+      )}
       <section class="card flush">
         <WorldMap overview={overview} chosen={chosen} choose={choose} heightMax={MAP_HEIGHT_MAX} routes={routes} />
       </section>

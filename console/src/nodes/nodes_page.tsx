@@ -32,7 +32,7 @@ export function NodesPage() {
         </div>
       </div>
       <Refusal problem={problem} />
-      <section class="card">
+      <section class="card nodes">
         <Grid label="Nodes" columns={columns(overview, answer, routes)} rows={rows} id={({ node }) => String(node)} />
       </section>
       <ShardList />
@@ -77,20 +77,29 @@ const RESOURCES: Column<Row>[] = [
     number: true,
     show: ({ resources }) => {
       const percent = resources?.processor_percent ?? null;
-      return percent === null ? UNKNOWN : `${percent} % of a core`;
+      return percent === null ? UNKNOWN : amount(`${percent} %`, "of a core");
     },
   },
   {
     title: "Memory",
     number: true,
-    show: ({ resources: it }) => (it ? `${bytes(it.memory_bytes)} of ${bytes(it.machine_memory_bytes)}` : UNKNOWN),
+    show: ({ resources: it }) =>
+      it ? amount(bytes(it.memory_bytes), `of ${bytes(it.machine_memory_bytes)}`) : UNKNOWN,
   },
   {
     title: "Disk",
     number: true,
-    show: ({ resources: it }) => (it ? `${bytes(it.disk_bytes)}, ${bytes(it.disk_free_bytes)} free` : UNKNOWN),
+    show: ({ resources: it }) => (it ? amount(bytes(it.disk_bytes), `${bytes(it.disk_free_bytes)} free`) : UNKNOWN),
   },
 ];
+
+function amount(used: string, below: string) {
+  return (
+    <span>
+      {used} <small>{below}</small>
+    </span>
+  );
+}
 
 function state({ reachable, takes_writes, trouble, reported_ms_ago }: Row): string {
   if (!reachable)

@@ -12,7 +12,9 @@ interface Properties {
 /** A button for what cannot be undone: it acts at the second click, and forgets the first one when the visitor turns to something else. */
 export function Sure({ title, question, act, disabled }: Properties) {
   const [asked, setAsked] = useState(false);
-  const press = () => {
+  const press = (event: MouseEvent) => {
+    // The second half of a double click is no answer to the question.
+    if (event.detail > 1) return;
     if (asked) act();
     setAsked(!asked);
   };

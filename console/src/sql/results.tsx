@@ -1,12 +1,32 @@
 import type { SqlMessage, SqlResult, SqlResults } from "../api/bodies.ts";
+import { Problem } from "../api/problem.ts";
 import { counted, duration } from "../format.ts";
+import { Refusal } from "../parts/notices.tsx";
 
-export function Results({ answer }: { answer: SqlResults }) {
-  const { results, notices, error, rolled_back, took_ms } = answer;
+const UNKNOWN_OUTCOME =
+  "The outcome is unknown: some or all statements may have been committed. Check the data before you run them again.";
+
+/** The end of a run: its results, or the reason why none have arrived. */
+export function Outcome({ outcome }: { outcome: SqlResults | Problem }) {
+  if (!(outcome instanceof Problem)) return <Results answer={outcome} />;
+  if (!outcome.isOutcomeUnknown) return <Refusal problem={outcome} />;
+  return (
+    <p class="notice bad" role="alert">
+      {outcome.code === "timeout" ? "The node ends a run after 60 s." : "No result has arrived."} {UNKNOWN_OUTCOME}
+    </p>
+  );
+}
+
+function Results({ answer }: { answer: SqlResults }) {
+  const { results, notices, error, rolled_back, outcome_unknown, took_ms } = answer;
+  const lastCommit = results.map(({ tag }) => tag).lastIndexOf("COMMIT");
+  const undone =
+    lastCommit < 0 ? "All statements were rolled back" : "All statements after the last COMMIT were rolled back";
+  const mark = outcome_unknown ? "outcome unknown" : rolled_back ? "rolled back" : "";
   return (
     <>
       {results.map((result, at) => (
-        <Result key={at} result={result} />
+        <Result key={at} result={result} mark={at > lastCommit ? mark : ""} />
       ))}
       {notices.map((notice, at) => (
         <p key={at} class="notice warn">
@@ -18,9 +38,15 @@ export function Results({ answer }: { answer: SqlResults }) {
           {textOf(error)}
         </p>
       )}
-      {rolled_back && <p class="notice warn">The transaction was not committed, and has been rolled back.</p>}
+      {rolled_back && (
+        <p class="notice warn">
+          {undone}
+          {error === null && ", because a COMMIT is missing"}.
+        </p>
+      )}
+      {outcome_unknown && <p class="notice warn">{UNKNOWN_OUTCOME}</p>}
       <p class="quiet" role="status">
-        {error === null ? "Done in" : "Failed after"} {duration(took_ms)}
+        {error === null ? "Done in" : outcome_unknown ? "Ended after" : "Failed after"} {duration(took_ms)}
       </p>
     </>
   );
@@ -30,11 +56,12 @@ function textOf({ code, message, detail, hint }: SqlMessage): string {
   return [`${message} (${code})`, detail, hint].filter((line) => line !== null).join("\n");
 }
 
-function Result({ result: { tag, columns, rows, truncated } }: { result: SqlResult }) {
+function Result({ result: { tag, columns, rows, truncated }, mark }: { result: SqlResult; mark: string }) {
   return (
     <>
       <p>
-        <span class="tag">{tag}</span> {truncated && `Showing only the first ${counted(rows.length, "row")}.`}
+        <span class="tag">{tag}</span> {mark !== "" && <b class="warn">{mark} </b>}
+        {truncated && `Showing only the first ${counted(rows.length, "row")}.`}
       </p>
       {columns.length + rows.length > 0 && (
         <div class="result">

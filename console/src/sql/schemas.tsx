@@ -1,23 +1,15 @@
 import { Problem } from "../api/problem.ts";
-import { counted } from "../format.ts";
+import { count, counted, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Empty, Refusal } from "../parts/notices.tsx";
 import { type Row, useRows } from "./rows.ts";
+import { start } from "./workbench.ts";
 
-/** A follower read, so that the list also works while the primary is down. */
-const TABLES = `SELECT format('%I.%I', schema_name, table_name), coalesce(locality, type),
-  array_to_string(home_regions, ', '),
-  coalesce(array_to_string(regions, ', '), CASE WHEN locality LIKE '%BY ROW%' THEN 'depends on the row'
-    WHEN type = 'table' THEN 'all regions' END),
-  (SELECT string_agg(attname || ' ' || format_type(atttypid, atttypmod), ', ' ORDER BY attnum) FROM pg_attribute
-    WHERE attrelid = to_regclass(format('%I.%I', schema_name, table_name)) AND NOT attisdropped)
-  FROM pg_catalog.lightcone_tables AS OF SYSTEM TIME follower_read_timestamp() WHERE type <> 'sequence' ORDER BY 1`;
-
-/** The tables of all schemas. They are read again after each run of the editor. */
-export function Schemas({ database, runs, edit }: { database: string; runs: number; edit: (text: string) => void }) {
-  const found = useRows(database, TABLES, runs);
+/** The tables that the visitor may use. They are read again after each run. A click shows rows, and leaves the editor's text alone. */
+export function Schemas({ database, runs }: { database: string; runs: number }) {
+  const found = useRows(database, "tables", runs);
   const choose = ([name]: Row) => {
-    edit(`SELECT * FROM ${name} LIMIT 100;`);
+    void start(database, `SELECT * FROM ${name} LIMIT 100;`);
     scrollTo(0, 0);
   };
   const columns: Column<Row>[] = [
@@ -36,11 +28,19 @@ export function Schemas({ database, runs, edit }: { database: string; runs: numb
   return (
     <section class="card">
       <h2>Schemas</h2>
-      {found?.rows.length === 0 && <Empty title="No tables" />}
+      {found?.rows.length === 0 && <Empty title="No tables that you may use" />}
       {found !== null && found.rows.length > 0 && (
         <Grid label="Schemas" columns={columns} rows={found.rows} id={([name]) => String(name)} />
       )}
       {found?.truncated && <p class="quiet">Showing only the first {counted(found.rows.length, "table")}.</p>}
     </section>
   );
+}
+
+/** The rows of all tables that the visitor may read. */
+export function RowCount({ database }: { database: string }) {
+  const found = useRows(database, "tables", 0);
+  if (found === null) return <>…</>;
+  if (found instanceof Problem) return <span title={found.message}>{UNKNOWN}</span>;
+  return <>{count(Number(found.rows[0]?.[5] ?? 0))} in the tables that you may read</>;
 }

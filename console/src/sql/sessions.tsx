@@ -1,70 +1,71 @@
-import { useState } from "preact/hooks";
-import { useDoing } from "../api/asked.ts";
-import { Problem } from "../api/problem.ts";
-import { duration } from "../format.ts";
+import { path } from "../api/ask.ts";
+import { useAsked, useDoing } from "../api/asked.ts";
+import type { SqlSession, SqlSessions } from "../api/bodies.ts";
+import { counted, duration, UNKNOWN } from "../format.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
 import { Empty, Refusal } from "../parts/notices.tsx";
+import { SilentNodes } from "../parts/silent_nodes.tsx";
 import { Sure } from "../parts/sure.tsx";
-import { query } from "./query.ts";
-import { type Row, useRows } from "./rows.ts";
+import { signal } from "./query.ts";
 
-const SESSIONS = `SELECT pid, usename, state, extract(epoch FROM now() - xact_start) * 1000,
-  array_to_string(pg_blocking_pids(pid), ', '), query,
-  coalesce(
-    (SELECT phase || coalesce(', ' || least(100, 100 * tuples_done / nullif(tuples_total, 0)) || ' %', '')
-      FROM pg_stat_progress_create_index p WHERE p.pid = a.pid),
-    (SELECT tuples_processed || ' rows copied' FROM pg_stat_progress_copy p WHERE p.pid = a.pid))
-  FROM pg_stat_activity a
-  WHERE datname = current_database() AND pid <> pg_backend_pid() ORDER BY xact_start NULLS LAST, pid`;
-
-/** The database's sessions on all nodes, the oldest transaction first. Each look is a session too, so none is automatic. */
-export function Sessions({ database, runs }: { database: string; runs: number }) {
-  const [looks, setLooks] = useState(0);
-  const found = useRows(database, SESSIONS, runs + looks);
-  const signal = useDoing(async (verb: "cancel" | "terminate", pid: number) => {
-    const { error } = await query(database, `SELECT pg_${verb}_backend(${pid})`);
-    setLooks(looks + 1);
-    if (error) throw new Problem("refused", 200, error.message);
-  });
-  const actions = ([pid, , state]: Row) =>
-    state === "active" ? (
-      <button type="button" disabled={signal.running} onClick={() => signal.start("cancel", Number(pid))}>
+/** The database's sessions on all nodes, the oldest transaction first. */
+export function Sessions({ database }: { database: string }) {
+  const { answer, problem, again } = useAsked<SqlSessions>(path`/v1/sql/databases/${database}/sessions`);
+  const end = useDoing((verb: "cancel" | "terminate", pid: number) =>
+    signal(database, `SELECT pg_${verb}_backend(${pid})`).finally(again),
+  );
+  // A cancelled statement keeps the locks from before its savepoint, so every session can be disconnected.
+  const actions = ({ pid, state }: SqlSession) => (
+    <span class="actions">
+      <button type="button" disabled={end.running || state !== "active"} onClick={() => end.start("cancel", pid)}>
         Cancel
       </button>
-    ) : (
       <Sure
         title="Disconnect"
         question="Roll back and disconnect?"
-        act={() => signal.start("terminate", Number(pid))}
-        disabled={signal.running}
+        act={() => end.start("terminate", pid)}
+        disabled={end.running}
       />
-    );
-  const rows = found instanceof Problem ? [] : (found?.rows ?? []);
+    </span>
+  );
+  const known = problem === null ? answer : null;
   return (
     <section class="card sql">
       <h2>Sessions</h2>
-      <Refusal problem={found instanceof Problem ? found : signal.problem} />
-      {rows.length === 0 && found !== null && <Empty title="No other sessions" />}
-      {rows.length > 0 && (
+      <Refusal problem={problem ?? end.problem} />
+      {problem !== null && <Empty title="The sessions are unknown" />}
+      <SilentNodes nodes={known?.silent ?? []} missing="sessions and their locks" />
+      {known?.sessions.length === 0 && (
+        <Empty title={known.silent.length === 0 ? "No sessions" : "No sessions on the other nodes"} />
+      )}
+      {known !== null && known.sessions.length > 0 && (
         <Grid
           label="Sessions"
           columns={[...COLUMNS, { title: "Action", show: actions }]}
-          rows={rows}
-          id={([pid]) => String(pid)}
-          marked={(row) => Boolean(row[4])}
+          rows={known.sessions}
+          id={({ pid }) => String(pid)}
+          marked={({ blocked_by }) => blocked_by.length > 0}
         />
       )}
-      <button type="button" onClick={() => setLooks(looks + 1)}>
-        Refresh
-      </button>
+      {known?.truncated && <p class="quiet">Showing only the first {counted(known.sessions.length, "session")}.</p>}
     </section>
   );
 }
 
-const COLUMNS: Column<Row>[] = [
-  ...["Session", "User", "State"].map((title, at) => ({ title, show: (row: Row) => row[at] })),
-  { title: "Transaction", number: true, show: (row) => (row[3] === null ? "–" : duration(Number(row[3]))) },
-  { title: "Blocked by", show: (row) => row[4] || "–" },
-  { title: "Statement", show: (row) => <code title={String(row[5])}>{row[5]}</code> },
-  { title: "Progress", show: (row) => row[6] ?? "–" },
+const COLUMNS: Column<SqlSession>[] = [
+  { title: "Session", show: ({ pid }) => pid },
+  { title: "User", show: ({ user }) => user },
+  { title: "Region", show: ({ region }) => region ?? UNKNOWN },
+  {
+    title: "Application and address",
+    show: ({ application, address }) => (
+      <span class="long">
+        {application || "–"} <small>{address}</small>
+      </span>
+    ),
+  },
+  { title: "State", show: ({ state, progress }) => (progress === null ? state : `${state}: ${progress}`) },
+  { title: "Transaction", number: true, show: ({ transaction_ms: ms }) => (ms === null ? "–" : duration(ms)) },
+  { title: "Blocked by", show: ({ blocked_by }) => blocked_by.join(", ") || "–" },
+  { title: "Statement", show: ({ query }) => <code title={query}>{query}</code> },
 ];

@@ -1,21 +1,21 @@
-import { useState } from "preact/hooks";
-import { useAsked, useDoing } from "../api/asked.ts";
+import { useAsked } from "../api/asked.ts";
+import type { SqlDatabases } from "../api/bodies.ts";
 import { link } from "../page.ts";
 import { Empty, Refusal } from "../parts/notices.tsx";
 import { Editor } from "./editor.tsx";
-import { query } from "./query.ts";
-import { Results } from "./results.tsx";
 import { Schemas } from "./schemas.tsx";
 import { Sessions } from "./sessions.tsx";
 import { Sizes } from "./sizes.tsx";
 import { Statements } from "./statements.tsx";
+import { useWorkbench } from "./workbench.ts";
 
 /** One database: a query editor, its tables, its sessions, and its slowest statements. */
 export function SqlPage({ rest }: { rest: string[] }) {
-  const { answer, problem } = useAsked<{ databases: string[] }>("/v1/sql/databases");
+  const { answer, problem } = useAsked<SqlDatabases>("/v1/sql/databases");
   // Its first client creates `postgres`.
   const names = [...(answer?.databases ?? []).filter((name) => name !== "postgres"), "postgres"];
-  const database = rest[0] ?? names[0] ?? "postgres";
+  const isUsable = (name: string) => answer?.usable.includes(name) ?? true;
+  const database = rest[0] ?? names.find(isUsable) ?? names[0] ?? "postgres";
   return (
     <>
       <div class="headline">
@@ -28,38 +28,48 @@ export function SqlPage({ rest }: { rest: string[] }) {
           value={database}
           onChange={(event) => location.assign(link("sql", event.currentTarget.value))}
         >
-          {names.map((name) => (
-            <option key={name}>{name}</option>
+          {[...new Set([...names, database])].map((name) => (
+            <option key={name} value={name}>
+              {isUsable(name) ? name : `${name} (no access)`}
+            </option>
           ))}
         </select>
       </div>
       <Refusal problem={problem} />
-      {answer !== null && <Database key={database} name={database} exists={answer.databases.includes(database)} />}
+      {answer !== null && (
+        <Database
+          key={database}
+          name={database}
+          exists={answer.databases.includes(database)}
+          isUsable={isUsable(database)}
+        />
+      )}
     </>
   );
 }
 
-function Database({ name, exists }: { name: string; exists: boolean }) {
-  const [text, setText] = useState("");
-  const [runs, setRuns] = useState(0);
-  const edit = (text: string) => {
-    // A new database must not replace the one that is in use.
-    location.replace(link("sql", name));
-    setText(text);
-  };
-  const run = useDoing(() => query(name, text).finally(() => setRuns(runs + 1)));
+function Database({ name, exists, isUsable }: { name: string; exists: boolean; isUsable: boolean }) {
+  const { runs } = useWorkbench();
+  if (exists && !isUsable) {
+    return (
+      <>
+        <section class="card">
+          <Empty title={`You have no privileges in ${name}`}>
+            A user needs a GRANT there. The read-only token has none.
+          </Empty>
+        </section>
+        <Statements database={name} />
+      </>
+    );
+  }
   return (
     <>
-      <section class="card sql">
-        <Editor text={text} edit={edit} run={run} />
-        <Refusal problem={run.problem} />
-        {run.result !== null && <Results answer={run.result} />}
-      </section>
+      <Editor database={name} />
       {exists ? (
         <>
-          <Schemas database={name} runs={runs} edit={edit} />
-          <Sessions database={name} runs={runs} />
-          <Sizes database={name} />
+          <Schemas database={name} runs={runs} />
+          <Sessions database={name} />
+          <Sizes database={name} runs={runs} />
           <Statements database={name} />
         </>
       ) : (

@@ -3,6 +3,7 @@ import { ask, LONG, path } from "../api/ask.ts";
 import { useDoing } from "../api/asked.ts";
 import type { Table } from "../api/bodies.ts";
 import { Refusal } from "../parts/notices.tsx";
+import { databaseOf } from "../sql/names.ts";
 import { DialChoices, type Wish } from "./dial_choices.tsx";
 import { DIALS, type DialName, sent, setting } from "./dials.ts";
 import { collapse, Preview } from "./preview.tsx";
@@ -35,6 +36,7 @@ export function ChangeDials({ table, finish }: Properties) {
       <h2>Change dials</h2>
       <DialChoices
         current={settings(table)}
+        isDatabase={databaseOf(table.name) !== null}
         wish={wish}
         previewed={dry.result === null ? null : settings(dry.result)}
         change={turn}

@@ -93,6 +93,14 @@ export const DIALS: Dial[] = [
   },
 ];
 
+/** Those of a dial's settings that a SQL database with these writers can have. It has one primary, and only SQL changes its other dials. */
+export function settingsOfDatabase(name: DialName, settings: string[], writers: string): string[] {
+  if (name === "writers") return settings.filter((setting) => setting !== "any" && !setting.endsWith("(hash)"));
+  if (name !== "ack") return [];
+  const ofConsensus = ["majority", "all", "leases"];
+  return settings.filter((ack) => (writers.startsWith("consensus") ? ofConsensus.includes(ack) : ack !== "leases"));
+}
+
 const WRITERS_WORDS: Record<string, string> = {
   any: "The client's region",
   home: "The same home, without consensus",

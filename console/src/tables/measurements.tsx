@@ -2,6 +2,8 @@ import type { Latency, Measured, Table } from "../api/bodies.ts";
 import { bytes, count, duration } from "../format.ts";
 import { Facts } from "../parts/fact.tsx";
 import { type Column, Grid } from "../parts/grid.tsx";
+import { databaseOf } from "../sql/names.ts";
+import { RowCount } from "../sql/schemas.tsx";
 import { useSizes } from "./sizes.ts";
 
 const COLUMNS: Column<Latency>[] = [
@@ -30,6 +32,7 @@ function locks({ locked_keys, lock_waits, lock_wait_ms = 0 }: Measured): [string
 export function Measurements({ table: { name, explanation, measured } }: { table: Table }) {
   const { unheld_writes, unheld_at_least, unheld_ms, entry_bytes } = measured;
   const sizes = useSizes();
+  const database = databaseOf(name);
   const held =
     unheld_writes === 0 ? "every write" : `all but ${unheld_at_least ? "at least " : ""}${count(unheld_writes)}`;
   return (
@@ -37,7 +40,9 @@ export function Measurements({ table: { name, explanation, measured } }: { table
       <Grid label="Cross-region latency" columns={COLUMNS} rows={explanation.floors} id={({ region }) => region} />
       <Facts
         facts={[
-          ["Records on this node", sizes.records(name)],
+          database === null
+            ? ["Records on this node", sizes.records(name)]
+            : [`Rows of ${database} on this node`, <RowCount key={database} database={database} />],
           ["Size on this node", sizes.bytes(name)],
           ["Replicated to other regions", unheld_writes === null ? "unknown" : held],
           ...(unheld_writes

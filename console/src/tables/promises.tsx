@@ -1,12 +1,15 @@
 import type { Explanation } from "../api/bodies.ts";
 import { counted } from "../format.ts";
 import { Facts } from "../parts/fact.tsx";
-import { sentence } from "../parts/prose.tsx";
+import { useSentence } from "../parts/prose.tsx";
 
 /** The consequences of the dials for the users of a table; with `before` only those that would be different. */
 export function Promises({ explanation, before }: { explanation: Explanation; before?: Explanation }) {
-  const old = before === undefined ? null : new Map(answers(before));
-  const facts = answers(explanation).filter(([question, answer]) => old === null || old.get(question) !== answer);
+  const sentence = useSentence();
+  const old = before === undefined ? null : new Map(answers(before, sentence));
+  const facts = answers(explanation, sentence).filter(
+    ([question, answer]) => old === null || old.get(question) !== answer,
+  );
   if (facts.length === 0) return <p class="quiet">No guarantee would change.</p>;
   if (old === null) return <Facts facts={facts} />;
   return (
@@ -21,7 +24,7 @@ export function Promises({ explanation, before }: { explanation: Explanation; be
   );
 }
 
-function answers(told: Explanation): [string, string][] {
+function answers(told: Explanation, sentence: (text: string) => string): [string, string][] {
   const facts: [string, string][] = [
     ["In short", `${told.pacelc_words} (${told.pacelc})`],
     ["A write is executed by", told.decides],

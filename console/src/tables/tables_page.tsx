@@ -12,8 +12,11 @@ import { useSizes } from "./sizes.ts";
 import { TableView } from "./table_view.tsx";
 import { TemporaryPrimaries } from "./temporary_primaries.tsx";
 
+/** The form's place in the address. A table's name begins with a letter. */
+const NEW_TABLE = "_new";
+
 export function TablesPage({ rest: [name] }: { rest: string[] }) {
-  if (name === "new") return <NewTable />;
+  if (name === NEW_TABLE) return <NewTable />;
   return name === undefined ? <TableList /> : <TableView key={name} name={name} />;
 }
 
@@ -60,7 +63,7 @@ function TableList() {
           </p>
         </div>
         {mayChange && (
-          <a class="button main" href={link("tables", "new")}>
+          <a class="button main" href={link("tables", NEW_TABLE)}>
             New table
           </a>
         )}

@@ -1,10 +1,12 @@
-import { useState } from "preact/hooks";
 import { ask, path, type Verb } from "../api/ask.ts";
 import { useAsked, useDoing } from "../api/asked.ts";
 import type { Role, User, Users } from "../api/bodies.ts";
+import { credential } from "../api/credential.ts";
 import { type Column, Grid } from "../parts/grid.tsx";
-import { Done, Refusal } from "../parts/notices.tsx";
+import { Refusal } from "../parts/notices.tsx";
 import { Sure } from "../parts/sure.tsx";
+import { readable } from "./rules.ts";
+import { SetUser } from "./set_user.tsx";
 
 /** The cluster's users and roles. */
 export function UsersPage() {
@@ -12,6 +14,7 @@ export function UsersPage() {
   const act = useDoing((verb: Verb, name: string, rules?: string[]) =>
     ask(verb, path`/v1/users/${name}`, rules && { rules }).then(again),
   );
+  const own = credential()?.user;
   const actions: Column<User> = {
     title: "",
     number: true,
@@ -19,10 +22,28 @@ export function UsersPage() {
     show: ({ name, enabled }) =>
       name !== "default" && (
         <span class="actions">
-          <button type="button" onClick={() => act.start("PUT", name, [enabled ? "off" : "on"])} disabled={act.running}>
-            {enabled ? "Disable" : "Enable"}
-          </button>
-          <Sure title="Delete" question="Yes, delete" act={() => act.start("DELETE", name)} disabled={act.running} />
+          {name === own ? (
+            <Sure
+              title="Disable"
+              question="Yes, lock myself out"
+              act={() => act.start("PUT", name, ["off"])}
+              disabled={act.running}
+            />
+          ) : (
+            <button
+              type="button"
+              onClick={() => act.start("PUT", name, [enabled ? "off" : "on"])}
+              disabled={act.running}
+            >
+              {enabled ? "Disable" : "Enable"}
+            </button>
+          )}
+          <Sure
+            title="Delete"
+            question={name === own ? "Yes, delete myself" : "Yes, delete"}
+            act={() => act.start("DELETE", name)}
+            disabled={act.running}
+          />
         </span>
       ),
   };
@@ -51,55 +72,15 @@ export function UsersPage() {
   );
 }
 
-/** A new user gets a generated password, which is shown once. */
-function SetUser({ users, changed }: { users: User[]; changed: () => void }) {
-  const [name, setName] = useState("");
-  const [rules, setRules] = useState("");
-  const isNew = users.every((user) => user.name !== name);
-  const save = useDoing(async () => {
-    const words = rules.split(/\s+/).filter((word) => word !== "");
-    const body = { rules: isNew ? ["on", ...words] : words, generate_password: isNew };
-    const saved = await ask<{ name: string; password?: string | null }>("PUT", path`/v1/users/${name}`, body);
-    changed();
-    return saved;
-  });
-  const submit = (event: Event) => {
-    event.preventDefault();
-    void save.start();
-  };
+function Rules({ rules }: { rules: string }) {
+  const { others, grants } = readable(rules);
   return (
-    <form class="card command" onSubmit={submit}>
-      <h2>Add or change a user</h2>
-      <div class="line">
-        <input
-          required
-          aria-label="Name of the user"
-          placeholder="Name"
-          value={name}
-          onInput={(event) => setName(event.currentTarget.value.trim())}
-        />
-        <input
-          aria-label="Rules"
-          placeholder="Rules, such as +@read ~customers:* within:eu"
-          value={rules}
-          onInput={(event) => setRules(event.currentTarget.value)}
-        />
-        <button type="submit" class="main" disabled={save.running}>
-          {isNew ? "Add" : "Add the rules"}
-        </button>
-      </div>
-      <Refusal problem={save.problem} />
-      {save.result !== null && (
-        <Done>
-          Saved {save.result.name}.{" "}
-          {save.result.password && (
-            <>
-              The password is shown only now: <code class="stored">{save.result.password}</code>
-            </>
-          )}
-        </Done>
-      )}
-    </form>
+    <span>
+      {others !== "" && <code class="stored">{others}</code>}
+      {grants.map((grant) => (
+        <div key={grant}>{grant}</div>
+      ))}
+    </span>
   );
 }
 
@@ -108,10 +89,10 @@ const USERS: Column<User>[] = [
   { title: "State", show: ({ enabled }) => (enabled ? "enabled" : "disabled") },
   { title: "Passwords", number: true, show: ({ passwords }) => passwords },
   { title: "Roles", show: ({ roles }) => roles.join(", ") || "–" },
-  { title: "Rules", show: ({ rules }) => <code class="stored">{rules}</code> },
+  { title: "Rules", show: ({ rules }) => <Rules rules={rules} /> },
 ];
 
 const ROLES: Column<Role>[] = [
   { title: "Role", show: ({ name }) => <b>{name}</b> },
-  { title: "Rules", show: ({ rules }) => <code class="stored">{rules}</code> },
+  { title: "Rules", show: ({ rules }) => <Rules rules={rules} /> },
 ];

@@ -6,11 +6,13 @@ import signal
 import subprocess
 import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from dataclasses import replace
+from functools import cache
 from pathlib import Path
 from typing import Any, Self
 
+import pytest
 from databases import PROGRAMS, Database, Postgresql, postgresql_directory
 from harness import wait_until
 from harness.ports import port_block
@@ -19,6 +21,7 @@ from harness.ports import port_block
 OWNER, PASSWORD = "shopkeeper", "sesame-4711"
 LOGICAL = ("wal_level=logical", "jit=off")
 LEFTOVERS = "SELECT slot_name::text FROM pg_replication_slots WHERE database = current_database() UNION SELECT pubname FROM pg_publication"
+SMALL = "CREATE TABLE t (id serial PRIMARY KEY, n int); CREATE TABLE log (n int); INSERT INTO t (n) VALUES (1), (2)"
 
 
 def programs_of(version: str) -> Path:
@@ -37,11 +40,34 @@ def source_server(programs: Path = PROGRAMS, *settings: str) -> Iterator[Postgre
         yield server
 
 
-def create_source(server: Postgresql, name: str) -> Database:
+def create_source(server: Postgresql, name: str, options: str = "") -> Database:
     """An empty database, to which its owner connects."""
-    database = Database(server.port).create(name)
-    database.alter(f"OWNER TO {OWNER}")
-    return replace(database, user=OWNER, password=PASSWORD)
+    with Database(server.port).connect() as connection:
+        connection.execute(f'CREATE DATABASE "{name}" OWNER {OWNER} TEMPLATE template0 {options}')
+    return Database(server.port, name, OWNER, PASSWORD)
+
+
+@pytest.fixture(scope="module")
+def servers() -> Iterator:
+    """Starts each version once."""
+    with ExitStack() as stack:
+        yield cache(lambda version: stack.enter_context(source_server(programs_of(version), "fsync=off", "max_replication_slots=40")))
+
+
+@pytest.fixture
+def server(servers, request) -> Postgresql:
+    return servers(getattr(request, "param", "15"))
+
+
+@pytest.fixture
+def source(server, database_name) -> Database:
+    return create_source(server, database_name)
+
+
+@pytest.fixture
+def target(lightcone, database_name) -> Database:
+    """A database that does not exist yet."""
+    return replace(lightcone, name=database_name)
 
 
 def leftovers(source: Database) -> list:

@@ -1,29 +1,30 @@
 """`lightcone import` checks, copies and follows a PostgreSQL database, and refuses what it cannot do."""
 
+# ruff: noqa: F811
 import signal
 import subprocess
-from collections.abc import Iterator
-from contextlib import ExitStack
 from dataclasses import replace
-from functools import cache
 
 import pytest
-from databases import SERVER_USER, Database, Postgresql, unique_name
+from databases import SERVER_USER, unique_name
 from dumps import LOAD_SAMPLE, contents, execute, schema, transfer
 from harness import wait_until
-from importing import (
+from importing import (  # noqa: F401
     LOGICAL,
     OWNER,
     PASSWORD,
+    SMALL,
     Import,
     create_source,
     leftovers,
-    programs_of,
+    server,
+    servers,
+    source,
     source_server,
+    target,
 )
 from sessions import failure, value
 
-SMALL = "CREATE TABLE t (id serial PRIMARY KEY, n int); CREATE TABLE log (n int); INSERT INTO t (n) VALUES (1), (2)"
 AWKWARD = """
     CREATE TABLE documents (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, n int, body text, twice int GENERATED ALWAYS AS (2 * n) STORED);
     ALTER TABLE documents ALTER body SET STORAGE EXTERNAL;
@@ -61,29 +62,6 @@ UNSUPPORTED = """
 """
 
 
-@pytest.fixture(scope="module")
-def servers() -> Iterator:
-    """Starts each version once."""
-    with ExitStack() as stack:
-        yield cache(lambda version: stack.enter_context(source_server(programs_of(version), "fsync=off", "max_replication_slots=40")))
-
-
-@pytest.fixture
-def server(servers, request) -> Postgresql:
-    return servers(getattr(request, "param", "15"))
-
-
-@pytest.fixture
-def source(server, database_name) -> Database:
-    return create_source(server, database_name)
-
-
-@pytest.fixture
-def target(lightcone, database_name) -> Database:
-    """A database that does not exist yet."""
-    return replace(lightcone, name=database_name)
-
-
 both_versions = pytest.mark.parametrize("server", [pytest.param("15", marks=pytest.mark.short), "newest"], indirect=True)
 
 
@@ -93,7 +71,7 @@ def test_every_kind_of_object_is_copied(source, target, postgresql, server):
         written.run(*LOAD_SAMPLE, "-c", "ALTER TABLE orders RESET (fillfactor)")
         transfer(written, expected)
         transfer(written, source := replace(source, user="default"))
-        result = Import(source, target).result()
+        result = Import(source, target, "--accept=stems").result()
         assert result["counts"]["copied"] == result["counts"]["verified"] > 130
         assert schema(target) == schema(expected)
         assert contents(target) == contents(expected)
@@ -187,17 +165,6 @@ def test_a_lost_slot_is_reported_and_the_remedy_works(source, target):
     assert contents(target) == contents(source)
 
 
-@pytest.mark.short
-def test_a_difference_fails_the_cut_over(source, target):
-    execute(source, SMALL)
-    with Import(source, target, "--follow") as running:
-        running.wait_ready()
-        execute(target, "UPDATE t SET n = 9 WHERE id = 1")
-        assert "public.t (at least one of its 2 rows)" in running.cut_over(1)["errors"][0]
-    assert leftovers(source) == []
-    assert "--delete-extra" in Import(source, target, "--follow").error()
-
-
 def test_the_cut_over_waits_for_an_open_transaction(source, target):
     execute(source, SMALL)
     with Import(source, target, "--follow") as running, source.connect() as late:
@@ -207,18 +174,6 @@ def test_the_cut_over_waits_for_an_open_transaction(source, target):
         assert not running.wait_for("it sees the writer", lambda line: line["counts"]["source_is_active"])["may_switch"]
         late.execute("COMMIT")
         running.result()
-    assert contents(target) == contents(source)
-
-
-def test_a_write_soon_after_the_cut_over_fails_the_import(source, target):
-    execute(source, SMALL)
-    with Import(source, target, "--follow") as running, source.connect() as forgotten:
-        running.wait_ready()
-        running.process.send_signal(signal.SIGTERM)
-        running.wait_for("applications may switch", lambda line: line["may_switch"])
-        forgotten.execute("INSERT INTO t (n) VALUES (3)")
-        assert "has taken writes after the cut-over" in running.error()
-        assert any(f"connected to the source: {OWNER}" in it for it in Import(source, target, "--follow").cut_over()["warnings"])
     assert contents(target) == contents(source)
 
 
@@ -273,8 +228,9 @@ def test_no_user_gains_privileges(source, target):
     users = f"CREATE USER {aloof} NOINHERIT IN ROLE {group}; CREATE USER {expired} VALID UNTIL '2020-01-01' IN ROLE {group}"
     execute(replace(source, user="default"), f"CREATE ROLE {group}; {users}")
     execute(source, f"{SMALL}; GRANT SELECT ON t TO {group}; GRANT SELECT ON log TO {expired}")
-    warnings = "\n".join(Import(source, target).result()["warnings"])
-    assert f"are not imported: {aloof} in {group}" in warnings and f"locks out: {expired}" in warnings
+    assert f"{aloof} in {group}" in (text := Import(source, target).error()) and "--accept memberships" in text
+    warnings = "\n".join(Import(source, target, "--accept=memberships").result()["warnings"])
+    assert f"{aloof} in {group}" in warnings and f"locks out: {expired}" in warnings
     with target.connect() as connection:
         readers = [it for it in (group, aloof, expired) if value(connection, f"SELECT has_table_privilege('{it}', 't', 'SELECT')")]
     assert readers == [group]
@@ -292,7 +248,7 @@ def test_the_owner_of_the_target_can_import_and_a_stranger_cannot(source, target
     assert contents(target) == contents(source)
 
 
-def test_tls_checks_the_certificate(target):
+def test_tls_checks_the_certificate(target, monkeypatch):
     with source_server() as server:
         for name in ("server", "other"):
             files = ["-keyout", f"{name}.key", "-out", f"{name}.crt", "-addext", "basicConstraints=CA:FALSE"]
@@ -300,6 +256,10 @@ def test_tls_checks_the_certificate(target):
             subprocess.run(command, cwd=server.directory, user=SERVER_USER, capture_output=True, check=True)
         execute(source := create_source(server, target.name), SMALL)
         assert "does not offer TLS" in Import(f"{source.url}?sslmode=require", target).error()
+        with monkeypatch.context() as environment:
+            environment.setenv("PGSSLMODE", "verify-full")
+            environment.setenv("PGSSLROOTCERT", f"{server.directory}/server.crt")
+            assert "does not offer TLS" in Import(source, target).error()
         server.crash()
         server.start(*LOGICAL, "ssl=on")
         assert "certificate" in Import(source, target, f"--from-authority={server.directory}/other.crt").error()

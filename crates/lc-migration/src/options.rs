@@ -25,15 +25,21 @@ pub struct ImportOptions {
     /// redis://[USER@]HOST:PORT, or rediss:// with TLS.
     #[arg(long, value_name = "URL", required_unless_present_any = ["check", "abandon"])]
     pub to: Option<String>,
-    /// For PostgreSQL: list what would stop the import, suggest localities, and change nothing.
+    /// For PostgreSQL: list what would stop the import, suggest localities, and change nothing. It reads all rows,
+    /// except with --schema-only.
     #[arg(long, conflicts_with = "abandon")]
     pub check: bool,
     /// For PostgreSQL: create the roles and the schema, so that you can set localities before you import the rows.
     #[arg(long, conflicts_with_all = ["follow", "abandon"])]
     pub schema_only: bool,
-    /// For PostgreSQL: remove the replication slots and publications of all stopped imports from the source database.
+    /// For PostgreSQL: remove the replication slots and publications of all stopped imports from the source database,
+    /// and let it take writes again after a cut-over.
     #[arg(long)]
     pub abandon: bool,
+    /// For PostgreSQL: import although Lightcone differs in this way, or without this setting. --check gives the names.
+    /// Can be repeated.
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub accept: Vec<String>,
     /// Keep applying the source's writes. After Ctrl-C or SIGTERM, the import ends as soon as those writes have stopped.
     #[arg(long)]
     pub follow: bool,
@@ -145,7 +151,12 @@ impl ImportOptions {
     }
 
     pub(super) fn flag_for_postgresql(&self) -> Option<&'static str> {
-        first_set([("--check", self.check), ("--schema-only", self.schema_only), ("--abandon", self.abandon)])
+        first_set([
+            ("--check", self.check),
+            ("--schema-only", self.schema_only),
+            ("--abandon", self.abandon),
+            ("--accept", !self.accept.is_empty()),
+        ])
     }
 
     pub(super) fn has_running_source(&self) -> bool {

@@ -1,5 +1,8 @@
 //! Finds all that would stop an import, before it changes anything.
 
+mod differences;
+mod rows;
+
 use std::fmt;
 
 use lc_migration::TransferOptions;
@@ -9,8 +12,8 @@ use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::import::Import;
 use crate::roles::Roles;
-use crate::schema::Schema;
-use crate::source::{self, Database, Slot};
+use crate::schema::{Schema, Table};
+use crate::source::{self, Block, Database, Slot};
 use crate::target::{Survey, Target};
 use crate::trial::Trial;
 use crate::{identifier, joined, localities, objects, sequences, some_of};
@@ -56,8 +59,7 @@ pub(crate) async fn run(import: &Import, mut target: Option<Target>) -> Result<(
         None => None,
     };
     let mut check = Check { import, source: &mut source, database: &database, schema: &schema };
-    let mut problems = check.problems(target.as_mut().zip(survey.as_ref()), true).await?;
-    problems.extend(check.large_rows().await?);
+    let problems = check.problems(target.as_mut().zip(survey.as_ref()), true).await?;
     let suggestions = localities::suggest(&mut source, &schema).await?;
     let mut text = match problems.len() {
         0 => format!("no problems: {} tables can be imported and followed", schema.leaves().count()),
@@ -91,11 +93,15 @@ impl Check<'_> {
 
     async fn problems(&mut self, target: Option<(&mut Target, &Survey)>, follows: bool) -> Result<Vec<Problem>> {
         let (survey, report) = (target.as_ref().map(|it| it.1), &self.import.report);
-        let (mut problems, mut trial) = (Vec::new(), Trial::start().await?);
-        if survey.is_none() {
-            let remedy = "Create the target database yourself, with a LOCALE that Lightcone has";
-            let error = trial.refusal(&self.database.definition("trial")).await?;
-            problems.extend(error.map(|error| Problem::new("the database", error.message, remedy)));
+        let (options, mut problems) = (&self.import.options, Vec::new());
+        let (mut trial, refusal) = Trial::start(self.database).await?;
+        if let Some(error) = refusal.filter(|_| survey.is_none()) {
+            let remedy =
+                "Create the target database yourself, with a LOCALE that Lightcone has, and pass --accept locale";
+            problems.push(Problem::new("the database", error.message, remedy));
+        }
+        if let Some(problem) = &self.database.locale_difference {
+            problems.extend(self.unless_accepted("locale", "the database", problem, "Move it to another locale first"));
         }
         problems.extend(self.unmatched_patterns());
         let roles = Roles::read(self.source, self.schema).await?;
@@ -103,19 +109,31 @@ impl Check<'_> {
         problems.extend(
             roles.misnamed().map(|it| Problem::new(format!("role {it}"), "Lightcone refuses this name", remedy(it))),
         );
-        roles.warn(report);
+        let differences = roles.differences(self.schema, &self.database.login, report);
+        problems.extend(differences.into_iter().filter_map(|(name, objects)| self.difference(name, objects)));
+        problems.extend(self.settings(&mut trial, &roles).await?);
+        let tries_rows = options.check && !options.schema_only;
         if !survey.is_some_and(|it| it.is_prepared(self.schema)) {
             problems.extend(trial.problems(self.schema).await?);
+            problems.extend(self.missing_functions(&mut trial).await?);
+            problems
+                .extend(self.schema.differences.iter().filter_map(|(name, objects)| self.difference(name, objects)));
             self.warn_of_differences();
+        } else if tries_rows {
+            trial.problems(self.schema).await?;
         }
-        if !self.import.options.schema_only {
+        problems.extend(self.meanings().await?);
+        if !options.schema_only {
             problems.extend(self.reading().await?);
         }
-        if follows && !self.import.options.schema_only {
+        if follows && !options.schema_only {
             problems.extend(self.server().await?.into_iter().chain(self.publishing()));
         }
         if let Some((target, survey)) = target {
             problems.extend(self.target(target, survey).await?);
+        }
+        if tries_rows {
+            problems.extend(self.rows(&mut trial).await?);
         }
         Ok(problems)
     }
@@ -130,35 +148,16 @@ impl Check<'_> {
         patterns.iter().filter(is_unmatched).map(problem).collect()
     }
 
-    /// Scans the tables that have values of more than about 2 kB. An import finds such rows when it copies them.
-    async fn large_rows(&mut self) -> Result<Vec<Problem>> {
-        let mut problems = Vec::new();
-        for row in self.source.query(ROW_SIZES).await?.rows {
-            let table = self.schema.leaves().find(|it| it.id() == row[0] && it.is_readable && !it.hides_rows);
-            let Some(table) = table else { continue };
-            let query = format!("SELECT count(*) FROM ONLY {} WHERE {} > {ROW_BYTES_MAX}", table.ident, row[1]);
-            let count = self.source.value(&query).await?;
-            if count != "0" {
-                let remedy = format!("Shorten those that this finds, or pass --exclude '{}': {query}", table.name);
-                problems.push(Problem::new(
-                    format!("table {}", table.name),
-                    format!("rows above 8 MiB: {count}"),
-                    remedy,
-                ));
-            }
-        }
-        Ok(problems)
-    }
-
     fn warn_of_differences(&self) {
-        let Schema { left_out, warnings, tables, .. } = self.schema;
+        let Schema { left_out, tables, .. } = self.schema;
         let unstored = tables.iter().filter(|table| table.columns.iter().any(|column| column.is_virtual));
         let own = [
             ("these objects are left out too, because they need an excluded one", some_of(left_out)),
             ("Lightcone stores the virtual columns of these tables", some_of(unstored.map(|table| &table.name))),
         ];
-        let all = own.into_iter().chain(warnings.iter().map(|(text, names)| (&**text, some_of(names))));
-        all.filter(|it| !it.1.is_empty()).for_each(|(text, names)| self.import.report.warn(format!("{text}: {names}")));
+        own.iter()
+            .filter(|it| !it.1.is_empty())
+            .for_each(|(text, names)| self.import.report.warn(format!("{text}: {names}")));
     }
 
     async fn reading(&mut self) -> Result<Vec<Problem>> {
@@ -207,8 +206,17 @@ impl Check<'_> {
                 &format!("GRANT CREATE ON DATABASE {ident} TO {user}"),
             );
         }
-        // Hosted services grant this right in their own ways, so only an attempt shows it.
-        match source::connect_to_replicate(&self.import.from).await {
+        if !self.database.may_use_plpgsql {
+            let problem = format!("{user} has no permission to use PL/pgSQL, in which the cut-over blocks writes");
+            add(problem, &format!("GRANT USAGE ON LANGUAGE plpgsql TO {user}"));
+        }
+        if self.database.awaits_any_standby {
+            let problem = "synchronous_standby_names has *, so the source's commits could wait for the import";
+            add(problem.to_owned(), "List the standbys by name");
+        }
+        // Hosted services grant this right in their own ways, so only an attempt shows it. A comparison needs the second.
+        let connect = || source::connect_to_replicate(&self.import.from);
+        match futures_util::future::try_join(connect(), connect()).await {
             Err(error) if error.code == "53300" => add(error.message, "Raise max_wal_senders and restart the server"),
             Err(error) if error.is_temporary => return Err(error),
             Err(error) => add(
@@ -219,6 +227,11 @@ impl Check<'_> {
         }
         if !self.database.limits_slots {
             report.warn(UNLIMITED_WARNING);
+        }
+        for Block { name } in Block::all(self.source).await? {
+            report.warn(format!(
+                "the cut-over of the earlier import {name} blocks writes at the source, until --abandon"
+            ));
         }
         for slot in Slot::all(self.source).await? {
             if let Some(status) = slot.status(self.source).await? {
@@ -236,21 +249,31 @@ impl Check<'_> {
     /// What the tables lack for it.
     fn publishing(&self) -> Vec<Problem> {
         let (user, report, mut problems) = (&self.database.user, &self.import.report, Vec::new());
-        let tables = || self.schema.published();
+        let tables = || self.schema.leaves();
         for owner in std::collections::BTreeSet::from_iter(tables().filter(|it| !it.is_owned).map(|it| &it.owner)) {
             let names = some_of(tables().filter(|it| it.owner == *owner).map(|it| &it.name));
-            let problem = format!("only their owner has permission to publish {names}");
+            let problem = format!("only their owner has permission to publish {names}, and to block their writes");
             problems.push(Problem::new(
                 "for --follow",
                 problem,
                 format!("GRANT {owner} TO {user}, or import as {owner}"),
             ));
         }
-        for table in tables().filter(|it| it.lacks_identity() && it.columns.iter().any(|column| column.is_virtual)) {
-            let problem = "PostgreSQL cannot publish the updates of a table that has a virtual column and no key";
-            problems.push(Problem::new(format!("table {}", table.name), problem, "Add a primary key"));
+        for table in tables().filter(|it| it.is_owned && !it.may_block) {
+            let (problem, remedy) = (
+                format!("{user} has no permission to lock it and to block its writes"),
+                format!("GRANT TRIGGER, TRUNCATE ON {} TO {user}", table.ident),
+            );
+            problems.push(Problem::new(format!("table {}", table.name), problem, remedy));
         }
-        let keyless = some_of(tables().filter(|it| it.lacks_identity()).map(|it| &it.name));
+        let is_full = |table: &&Table| table.lacks_identity() || table.replica_identity == 'f';
+        for table in self.schema.published().filter(is_full).filter(|it| it.columns.iter().any(|it| it.is_virtual)) {
+            let problem = "PostgreSQL refuses updates of a published table with a virtual column, \
+                unless a key identifies its rows";
+            let remedy = "Give it a primary key, and REPLICA IDENTITY DEFAULT";
+            problems.push(Problem::new(format!("table {}", table.name), problem, remedy));
+        }
+        let keyless = some_of(self.schema.published().filter(|it| it.lacks_identity()).map(|it| &it.name));
         let unlogged = some_of(self.schema.leaves().filter(|it| it.is_unlogged).map(|it| &it.name));
         let warnings = [
             (
@@ -268,7 +291,21 @@ impl Check<'_> {
         let language = |name: &str| name.split('.').next().unwrap_or_default().replace("POSIX", "C").replace('-', "_");
         if language(&survey.collation) != language(&self.database.collation) {
             let (ours, theirs) = (&survey.collation, &self.database.collation);
-            self.import.report.warn(format!("the target database sorts text as {ours}, and the source as {theirs}"));
+            let problem = format!("it sorts text as {ours}, and the source as {theirs}");
+            problems.extend(self.unless_accepted(
+                "locale",
+                "the target",
+                &problem,
+                "Let the import create the database",
+            ));
+        }
+        let switched = some_of(self.schema.tables.iter().map(|it| &it.name).filter(|it| survey.switched.contains(*it)));
+        if !switched.is_empty() {
+            let problem =
+                format!("applications have switched to {switched}, and an import would overwrite their writes");
+            let remedy =
+                "Choose another database. If that was a rehearsal, run DROP SCHEMA lightcone_import in this one";
+            return Ok(vec![Problem::new("the target", problem, remedy)]);
         }
         match target.open().await {
             Err(error) if error.lacks_right() => return Ok(vec![Problem::of("the target", error)]),
@@ -308,7 +345,10 @@ impl Check<'_> {
                 Problem::new(&label, format!("its trigger {trigger} would fire for imported rows"), remedy)
             }));
         }
-        for view in objects::views_to_fill(self.schema, target).await? {
+        for view in self.schema.objects.iter().filter_map(|it| it.sql.as_deref()?.strip_prefix(objects::REFRESH)) {
+            if !objects::is_materialized(target, view).await? {
+                continue;
+            }
             let trial = format!("BEGIN; {}{view}; ROLLBACK", objects::REFRESH);
             match target.open().await?.execute(&trial).await {
                 Err(error) if error.lacks_right() => problems.push(Problem::new(
@@ -330,13 +370,6 @@ impl Check<'_> {
     }
 }
 
-const ROW_BYTES_MAX: u64 = 8 << 20;
-/// For each table, an expression for the size of a row. It reads no large value, so it counts JSON and arrays as compressed.
-const ROW_SIZES: &str = "
-    SELECT 'pg_class/' || c.oid, string_agg(format('coalesce(%s(%I), 0)::int8',
-        CASE WHEN atttypid = ANY ('{text,varchar,bytea}'::regtype[]) THEN 'octet_length' ELSE 'pg_column_size' END, attname), ' + ')
-    FROM pg_class c JOIN pg_attribute ON attrelid = c.oid AND attnum > 0 AND attlen = -1 AND NOT attisdropped
-    WHERE c.oid >= 16384 AND relkind = 'r' AND pg_relation_size(nullif(reltoastrelid, 0)) > 0 GROUP BY c.oid";
 const WAL_LEVEL_REMEDY: &str = "Set wal_level = logical, and restart the server. On Amazon RDS the parameter is \
     rds.logical_replication = 1, and on Cloud SQL the flag cloudsql.logical_decoding = on";
 const UNLIMITED_WARNING: &str = "the source has no max_slot_wal_keep_size, so an import that is killed while it follows \

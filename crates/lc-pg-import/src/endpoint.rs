@@ -42,6 +42,8 @@ pub(crate) struct Given<'a> {
     pub authority: Option<&'a Path>,
     pub default_user: String,
     pub default_password: Option<String>,
+    /// Parameters that the URL can override, such as `sslmode`.
+    pub default_parameters: Vec<(&'static str, String)>,
 }
 
 /// The decoded parts of a URL. An empty one is missing.
@@ -53,6 +55,7 @@ struct Parts {
     database: String,
     mode: String,
     authority: String,
+    channel_binding: String,
 }
 
 pub(crate) fn after_scheme(url: &str) -> Option<&str> {
@@ -64,13 +67,17 @@ pub(crate) fn after_scheme(url: &str) -> Option<&str> {
 impl Endpoint {
     pub fn parse(url: &str, given: Given) -> Result<Endpoint, String> {
         let option = given.option;
-        Endpoint::of_parts(Parts::parse(url), given).map_err(|why| format!("{option}: {why}"))
+        Endpoint::of_parts(Parts::parse(url, &given.default_parameters), given)
+            .map_err(|why| format!("{option}: {why}"))
     }
 
     fn of_parts(parts: Result<Parts, String>, given: Given) -> Result<Endpoint, String> {
         let (parts, option) = (parts?, given.option);
         let present = |text: String| Some(text).filter(|text| !text.is_empty());
-        let authority = given.authority.map(Path::to_owned).or(present(parts.authority).map(PathBuf::from));
+        if parts.channel_binding == "require" {
+            return Err("the import has no channel binding; leave it out, and use sslmode=verify-full".to_owned());
+        }
+        let authority = given.authority.map(Path::to_owned).or(present(parts.authority).map(authority_file));
         let mode =
             present(parts.mode).unwrap_or_else(|| if authority.is_some() { "verify-full" } else { "prefer" }.into());
         let tls = match (&*mode, &authority) {
@@ -78,7 +85,9 @@ impl Endpoint {
             ("allow" | "prefer" | "require", None) => Some(VisitorTls::for_any_name(None)),
             ("require" | "verify-ca", Some(authority)) => Some(VisitorTls::for_any_name(Some(authority))),
             ("verify-full", Some(authority)) => Some(VisitorTls::load(authority)),
-            ("verify-ca" | "verify-full", None) => return Err(format!("sslmode={mode} needs {option}-authority")),
+            ("verify-ca" | "verify-full", None) => {
+                return Err(format!("sslmode={mode} needs {option}-authority or sslrootcert"));
+            }
             ("disable" | "allow" | "prefer", _) => {
                 return Err(format!("sslmode={mode} would ignore the CA certificate"));
             }
@@ -108,7 +117,7 @@ impl Endpoint {
 }
 
 impl Parts {
-    fn parse(url: &str) -> Result<Parts, String> {
+    fn parse(url: &str, defaults: &[(&str, String)]) -> Result<Parts, String> {
         let rest = after_scheme(url).ok_or(SHAPE)?;
         let (rest, query) = rest.split_once('?').unwrap_or((rest, ""));
         let (rest, database) = rest.split_once('/').unwrap_or((rest, ""));
@@ -120,6 +129,7 @@ impl Parts {
         let (user, password) = login.split_once(':').unwrap_or((login, ""));
         let mut parts =
             Parts { hosts: hosts.split(',').map(Host::parse).collect::<Result<_, _>>()?, ..Parts::default() };
+        defaults.iter().try_for_each(|(name, value)| parts.set(name, value.clone()))?;
         let first = [("user", user), ("password", password), ("dbname", database)];
         let pairs =
             query.split('&').filter(|pair| !pair.is_empty()).map(|pair| pair.split_once('=').unwrap_or(("", "")));
@@ -137,6 +147,9 @@ impl Parts {
             "dbname" => self.database = value,
             "sslmode" => self.mode = value,
             "sslrootcert" => self.authority = value,
+            "channel_binding" => self.channel_binding = value,
+            // The import has its own.
+            "connect_timeout" | "application_name" => {}
             "host" => self.hosts.iter_mut().for_each(|host| host.name.clone_from(&value)),
             "port" => {
                 let port = value.parse().map_err(|_| SHAPE)?;
@@ -150,6 +163,12 @@ impl Parts {
         }
         Ok(())
     }
+}
+
+/// `system` stands for the operating system's CA certificates.
+fn authority_file(name: String) -> PathBuf {
+    let bundles = ["/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"];
+    bundles.iter().map(PathBuf::from).find(|path| name == "system" && path.exists()).unwrap_or_else(|| name.into())
 }
 
 fn decoded(text: &str) -> Result<String, String> {
@@ -205,6 +224,13 @@ mod tests {
         assert!(it.is_exposed());
         let it = parse("postgresql:///shop?host=/tmp&port=9").expect("valid");
         assert_eq!((it.to_string(), &*it.user, it.is_exposed()), ("--from /tmp:9/shop".to_owned(), "me", false));
+    }
+
+    #[test]
+    fn the_environment_gives_the_tls_mode_unless_the_url_has_one() {
+        let given = || Given { default_parameters: vec![("sslmode", "require".to_owned())], ..Given::default() };
+        let requires_tls = |url| Endpoint::parse(url, given()).expect("valid").requires_tls;
+        assert!(requires_tls("postgresql://h/d?connect_timeout=5") && !requires_tls("postgresql://h/d?sslmode=prefer"));
     }
 
     #[test]

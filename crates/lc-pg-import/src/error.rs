@@ -44,6 +44,11 @@ impl Error {
         Error { remedy: Some(remedy.into()), ..self }
     }
 
+    /// Whether a server has refused a value: it is invalid, too large, or violates a constraint.
+    pub fn is_about_rows(&self) -> bool {
+        ["22", "23", "54"].iter().any(|class| self.code.starts_with(class))
+    }
+
     pub fn lacks_right(&self) -> bool {
         self.code == "42501"
     }

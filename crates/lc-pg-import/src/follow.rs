@@ -9,7 +9,7 @@ use postgres_protocol::message::frontend;
 
 use crate::connection::Connection;
 use crate::error::{Error, Result};
-use crate::import::Attempt;
+use crate::import::{Attempt, Import};
 use crate::pgoutput::{self, Message};
 use crate::report::Report;
 use crate::schema::changed_error;
@@ -24,14 +24,22 @@ pub(crate) struct Stream {
     /// All commits before it have been received.
     received: Lsn,
     committed: Lsn,
+    has_begun: bool,
+    /// Whether a change of that transaction has been received. Until then, the target can still commit without it.
     is_in_transaction: bool,
     /// The time for which the source has sent nothing.
     silence: Duration,
 }
 
 impl Stream {
-    pub async fn open(attempt: &Attempt<'_>, position: Lsn) -> Result<Stream> {
+    pub async fn open(attempt: &mut Attempt<'_>, position: Lsn) -> Result<Stream> {
+        attempt.slot.release(&mut attempt.source).await?;
         let (mut connection, name) = (source::connect_to_replicate(&attempt.import.from).await?, &attempt.slot.name);
+        // The rows that the target returns are compared with the text of the changes.
+        let time_zone = attempt.settings.time_zone(&attempt.database.login);
+        if !time_zone.is_empty() {
+            connection.execute(&time_zone).await?;
+        }
         let start =
             format!("START_REPLICATION SLOT {name} LOGICAL {position} (proto_version '1', publication_names '{name}')");
         connection.queue(|out| frontend::query(&start, out))?;
@@ -40,6 +48,7 @@ impl Stream {
             connection,
             received: position,
             committed: position,
+            has_begun: false,
             is_in_transaction: false,
             silence: Duration::ZERO,
         })
@@ -62,23 +71,28 @@ impl Stream {
             }
         };
         match message {
-            Message::Begin => self.is_in_transaction = true,
-            Message::Commit(end) => (self.is_in_transaction, self.received) = (false, self.received.max(end)),
-            Message::Keepalive(sent) if !self.is_in_transaction => self.received = self.received.max(sent),
+            Message::Begin(commit) => (self.has_begun, self.received) = (true, self.received.max(commit)),
+            Message::Change(..) | Message::Truncate(_) => self.is_in_transaction = true,
+            Message::Commit(end) => {
+                (self.has_begun, self.is_in_transaction) = (false, false);
+                self.received = self.received.max(end);
+            }
+            Message::Keepalive(sent) if !self.has_begun => self.received = self.received.max(sent),
             _ => {}
         }
         self.silence = Duration::ZERO;
         Ok(message)
     }
 
-    /// Whether the source has changed an imported table between the stream's position and `goal`.
-    pub async fn has_changes(&mut self, goal: Lsn) -> Result<bool> {
-        while self.received < goal {
-            if matches!(self.next().await?, Message::Change(..) | Message::Truncate(_)) {
-                return Ok(true);
+    /// Reads nothing during the work, but keeps the source from dropping the stream.
+    async fn pausing<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        let mut work = std::pin::pin!(work);
+        loop {
+            match tokio::time::timeout(PAUSED_STATUS_EVERY, &mut work).await {
+                Ok(outcome) => return outcome,
+                Err(_) => self.send_status().await?,
             }
         }
-        Ok(false)
     }
 }
 
@@ -94,30 +108,33 @@ pub(crate) struct Follower<'a> {
 }
 
 impl<'a> Follower<'a> {
-    pub fn new(stream: Stream, target: Connection, tables: &'a [Destination], report: &'a Report) -> Follower<'a> {
+    pub fn new(stream: Stream, target: Connection, tables: &'a [Destination], import: &'a Import) -> Follower<'a> {
         let tables = tables.iter().map(|table| (table.source.oid, (table, Vec::new()))).collect();
-        Follower { stream, batch: Batch::new(target), tables, report, uncommitted: 0, committed_at: report.elapsed() }
+        let (batch, report) = (Batch::new(target, &import.verified), &import.report);
+        Follower { stream, batch, tables, report, uncommitted: 0, committed_at: report.elapsed() }
     }
 
-    pub fn position(&self) -> Lsn {
-        self.stream.committed
+    /// Applies nothing during the work.
+    pub async fn pausing<T>(&mut self, work: impl Future<Output = Result<T>>) -> Result<T> {
+        self.stream.pausing(work).await
     }
 
-    /// Applies transactions for about a second. True once the target has all commits before `goal`.
-    pub async fn advance_to(&mut self, goal: Lsn) -> Result<bool> {
-        let (until, mut status_at) = (self.report.elapsed() + ROUND_TIME, Duration::ZERO);
+    /// Gives the target all commits before `goal`, and no further one. It commits about once a second.
+    pub async fn advance_to(&mut self, goal: Lsn) -> Result<()> {
+        let (mut commit_at, mut status_at) = (self.report.elapsed() + ROUND_TIME, Duration::ZERO);
         loop {
             let now = self.report.elapsed();
             if now >= status_at {
                 status_at = now + ROUND_TIME;
                 self.stream.send_status().await?;
             }
-            let is_over = self.stream.received >= goal || now >= until;
-            if !self.stream.is_in_transaction && (is_over || self.batch.is_full) {
+            let has_arrived = self.stream.received >= goal;
+            if !self.stream.is_in_transaction && (has_arrived || now >= commit_at || self.batch.is_full) {
                 self.commit().await?;
                 self.report.progress().lag_bytes = Some(goal.0.saturating_sub(self.stream.received.0));
-                if is_over {
-                    return Ok(self.stream.received >= goal);
+                commit_at = self.report.elapsed() + ROUND_TIME;
+                if has_arrived {
+                    return Ok(());
                 }
             }
             let message = self.stream.next().await?;
@@ -144,31 +161,31 @@ impl<'a> Follower<'a> {
                 if let Some(statement) =
                     statements::of_change(table, sent, change).map_err(|error| error.about(name))?
                 {
-                    self.batch.add(statement, Some(name)).await?;
+                    self.stream.pausing(self.batch.add(statement, Some(name))).await?;
                 }
                 self.uncommitted += 1;
             }
             Message::Truncate(oids) => {
                 for oid in oids {
                     let sql = self.tables.get(&oid).ok_or_else(unknown)?.0.removal_of_rows();
-                    self.batch.add(Statement { sql, values: Vec::new() }, None).await?;
+                    self.stream.pausing(self.batch.add(Statement { sql, ..Statement::default() }, None)).await?;
                     self.uncommitted += 1;
                 }
             }
-            Message::Keepalive(_) | Message::Begin | Message::Commit(_) | Message::Other => {}
+            Message::Keepalive(_) | Message::Begin(_) | Message::Commit(_) | Message::Other => {}
         }
         Ok(())
     }
 
     /// Other databases also fill the source's log, so now and then the position is committed without any change.
     async fn commit(&mut self) -> Result<()> {
-        let (Stream { received, committed, .. }, now) = (&mut self.stream, self.report.elapsed());
+        let (received, committed, now) = (self.stream.received, self.stream.committed, self.report.elapsed());
         if self.uncommitted > 0
             || self.batch.is_open()
             || received > committed && now >= self.committed_at + IDLE_COMMIT_EVERY
         {
-            self.batch.commit(*committed, *received).await?;
-            (*committed, self.committed_at) = (*received, now);
+            self.stream.pausing(self.batch.commit(committed, received)).await?;
+            (self.stream.committed, self.committed_at) = (received, now);
             self.report.counts().replayed += std::mem::take(&mut self.uncommitted);
             self.report.progress().has_advanced = true;
         }
@@ -177,6 +194,7 @@ impl<'a> Follower<'a> {
 }
 
 const ROUND_TIME: Duration = Duration::from_secs(1);
+const PAUSED_STATUS_EVERY: Duration = Duration::from_secs(10);
 const IDLE_MAX: Duration = Duration::from_millis(20);
 const IDLE_COMMIT_EVERY: Duration = Duration::from_secs(5);
 /// The source can be silent while it reads a large transaction of other tables.

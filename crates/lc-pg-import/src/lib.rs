@@ -2,7 +2,8 @@
 //! privileges and placements apply to it as to any application. `docs/internals/sql-import.md` explains the design.
 //!
 //! In:    the command line; the catalogs, rows and logical replication stream of a PostgreSQL database.
-//! Out:   statements for Lightcone; a publication and a slot at the source; progress and a result on the terminal.
+//! Out:   statements for Lightcone; a publication, a slot and a block of writes at the source; progress
+//!        and a result on the terminal.
 //! Never: keeps state in a file; prints a password; runs another program.
 //! Proof: unit tests beside the files; tests/sql/test_import*.py with real servers.
 //! Start: [`import()`], then `import.rs`, which has the steps in their order.
@@ -15,6 +16,7 @@ mod cut_over;
 mod endpoint;
 mod error;
 mod follow;
+mod following;
 mod import;
 mod localities;
 mod objects;
@@ -24,11 +26,13 @@ mod retry;
 mod roles;
 mod schema;
 mod sequences;
+mod settings;
 mod sign_in;
 mod source;
 mod statements;
 mod target;
 mod trial;
+mod versions;
 
 use lc_migration::{BoxFuture, ImportOptions, Process};
 

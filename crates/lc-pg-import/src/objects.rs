@@ -1,19 +1,34 @@
-//! Creates the schema's objects in the target.
+//! Creates the schema's objects in the target, and fills its materialized views.
+
+use std::cell::RefCell;
 
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::import::Attempt;
-use crate::schema::{Object, Schema, Stage};
-use crate::target::{State, Target};
+use crate::schema::{Object, Stage};
+use crate::target::Target;
+use crate::versions::{Verified, Version, Versions};
 use crate::{literal, sequences};
 
+/// Fills a materialized view. Logical replication does not carry its rows.
+pub(crate) struct Refresh<'a> {
+    view: &'a Version,
+    /// The statements for the settings that its owner has at the source.
+    settings: String,
+}
+
 impl Attempt<'_> {
+    /// The objects that the import has still to create.
+    pub fn missing_objects(&self) -> &[Object] {
+        if self.state.is_prepared { &[] } else { &self.schema.objects[self.state.created..] }
+    }
+
     /// Creates the missing objects up to the end of a stage.
     pub async fn create_objects(&mut self, stage: Stage) -> Result<()> {
         let (objects, report) = (&self.schema.objects, &self.import.report);
         let end = if self.state.is_prepared { 0 } else { objects.partition_point(|it| it.stage <= stage) };
         let large = Vec::from_iter(self.schema.tables.iter().filter(|it| it.bytes > SMALL_BYTES_MAX).map(|it| it.id()));
-        let is_slow = |it: &Object| it.is("refresh") || it.relation.as_ref().is_some_and(|id| large.contains(id));
+        let is_slow = |it: &Object| it.relation.as_ref().is_some_and(|id| large.contains(id));
         report.counts().objects = objects.len();
         while self.state.created < end {
             let start = self.state.created;
@@ -25,8 +40,7 @@ impl Attempt<'_> {
                 .count();
             let batch = &objects[start..start + count.max(1)];
             let (old, new) = (start.to_string(), (start + batch.len()).to_string());
-            let has_rows = !self.import.options.schema_only;
-            self.target.step(("created", &old, &new), async |target| create(target, batch, has_rows).await).await?;
+            self.target.step(("created", &old, &new), async |target| create(target, batch).await).await?;
             self.state.created += batch.len();
             report.progress().has_advanced = true;
         }
@@ -36,34 +50,37 @@ impl Attempt<'_> {
 
     pub async fn advance_sequences(&mut self) -> Result<()> {
         let sequences = sequences::list(&mut self.source, &self.schema).await?;
-        sequences::advance(&mut self.source, &mut self.target, &sequences, self.state.has_sequences).await?;
-        self.state.has_sequences = true;
-        self.target.execute(&State::assignment(&[("sequences", "true")])).await
+        sequences::advance(&mut self.source, &mut self.target, &sequences).await
     }
 
-    /// Fills the materialized views that the source has filled. Logical replication does not carry their rows.
-    pub async fn refresh_views(&mut self) -> Result<()> {
-        for view in views_to_fill(&self.schema, &mut self.target).await? {
-            self.target.execute(&format!("{REFRESH}{view}")).await.map_err(|error| error.about(view))?;
-        }
-        Ok(())
+    /// The materialized views that the source has filled since this process did, each after those that it reads.
+    pub fn outdated_views<'v>(&self, versions: &'v Versions) -> Vec<Refresh<'v>> {
+        let version = |it: &Object| versions.get(&it.id.strip_prefix("refresh/")?.parse::<u32>().ok()?);
+        let mut verified = self.import.verified.borrow_mut();
+        let views = self.schema.objects.iter().filter_map(version).filter(|view| verified.is_outdated(view));
+        views.map(|view| Refresh { view, settings: self.settings.for_refresh(&view.owner) }).collect()
     }
 }
 
-/// The materialized views that are filled at the source, and exist in the target.
-pub(crate) async fn views_to_fill<'a>(schema: &'a Schema, target: &mut Target) -> Result<Vec<&'a str>> {
-    let mut views = Vec::new();
-    for view in schema.objects.iter().filter_map(|it| it.sql.as_deref()?.strip_prefix(REFRESH)) {
-        let exists = format!("SELECT relkind = 'm' FROM pg_class WHERE oid = to_regclass({})", literal(view));
-        if target.retrying(async |target| target.value(&exists).await).await? == "t" {
-            views.push(view);
+pub(crate) async fn refresh(target: &mut Target, all: &[Refresh<'_>], verified: &RefCell<Verified>) -> Result<()> {
+    for Refresh { view, settings } in all {
+        if is_materialized(target, &view.ident).await? {
+            let refreshed = target.execute(&format!("{settings}{REFRESH}{}", view.ident)).await;
+            refreshed.map_err(|error| error.about(&view.ident))?;
         }
+        verified.borrow_mut().record(view);
     }
-    Ok(views)
+    Ok(())
 }
 
-async fn create(target: &mut Connection, objects: &[Object], has_rows: bool) -> Result<()> {
-    for object in objects.iter().filter(|it| has_rows || !it.is("refresh")) {
+/// A prepared target may lack a materialized view, or have a plain one instead.
+pub(crate) async fn is_materialized(target: &mut Target, view: &str) -> Result<bool> {
+    let query = format!("SELECT relkind = 'm' FROM pg_class WHERE oid = to_regclass({})", literal(view));
+    Ok(target.retrying(async |target| target.value(&query).await).await? == "t")
+}
+
+pub(crate) async fn create(target: &mut Connection, objects: &[Object]) -> Result<()> {
+    for object in objects.iter().filter(|it| !it.is("refresh")) {
         let statements = crate::joined(object.sql.iter().chain(&object.access), ";\n");
         let explain = |error: Error| match error.lacks_right() || error.message.contains("role \"") {
             true => error.with_remedy("import as a superuser, who can create the roles and assign the owners"),

@@ -10,7 +10,8 @@ use crate::source::Lsn;
 pub(crate) enum Message {
     /// All commits before this position have been sent.
     Keepalive(Lsn),
-    Begin,
+    /// With the start of its commit record.
+    Begin(Lsn),
     /// With the end of its record.
     Commit(Lsn),
     /// A table's oid, and the columns that its following changes have.
@@ -55,7 +56,7 @@ pub(crate) fn decode(data: Bytes) -> Result<Message> {
         other => return Err(unknown(other)),
     };
     Ok(match it.u8()? {
-        b'B' => Message::Begin,
+        b'B' => Message::Begin(Lsn(it.u64()?)),
         b'C' => Message::Commit(Lsn(it.bytes(9).and_then(|_| it.u64())?)),
         b'R' => {
             let (oid, _namespace, _name, _identity) = (it.u32()?, it.text()?, it.text()?, it.u8()?);

@@ -18,18 +18,22 @@ use crate::localities::Suggestion;
 pub(crate) enum Phase {
     #[default]
     Reading,
-    /// For the source's open transactions, before the snapshot.
+    /// `--check` tries the rows.
+    Checking,
+    /// For the source's open transactions, before a snapshot.
     Waiting,
     Creating,
     Copying,
     Verifying,
     CatchingUp,
+    /// While following.
+    Comparing,
+    /// Materialized views.
+    Refreshing,
+    /// All tables were equal.
     Following,
     CuttingOver,
-    /// The last comparison, during which applications may switch.
-    Comparing,
-    /// For late writes at the source.
-    Watching,
+    Switched,
 }
 
 #[derive(Default, Serialize)]
@@ -54,6 +58,8 @@ pub(crate) struct Progress {
     pub lag_bytes: Option<u64>,
     /// The latest time up to which the target has all of the source's commits.
     pub complete_at: Option<Duration>,
+    /// Whether a signal begins the cut-over.
+    pub was_ready: bool,
     pub may_switch: bool,
     /// Whether anything has succeeded that a retry need not repeat.
     pub has_advanced: bool,
@@ -98,6 +104,11 @@ impl Report {
         (progress.complete_at, progress.has_advanced) = (Some(at), true);
     }
 
+    pub fn note_ready(&self) {
+        self.enter(Phase::Following);
+        self.progress().was_ready = true;
+    }
+
     /// Prints a warning once.
     pub fn warn(&self, text: impl Into<String>) {
         let (text, warnings) = (text.into(), &mut self.progress().warnings);
@@ -109,7 +120,7 @@ impl Report {
 
     /// Says at once that the target has everything.
     pub fn announce_switch(&self) -> Result<()> {
-        self.enter(Phase::Comparing);
+        self.enter(Phase::Switched);
         self.progress().may_switch = true;
         self.print_progress()
     }
@@ -141,6 +152,7 @@ impl Report {
         let Counts { created, objects, copied, rows_estimated, verified, replayed, .. } = *counts;
         let work = match phase {
             Phase::Reading => "reading the schemas".to_owned(),
+            Phase::Checking => format!("checking: {verified} of about {} rows", rows_estimated.max(verified)),
             Phase::Waiting => "waiting for the open transactions of the source's server".to_owned(),
             Phase::Creating => format!("creating the schema: {created} of {objects} objects"),
             Phase::Copying => format!("copying: {copied} of about {} rows", rows_estimated.max(copied)),
@@ -151,8 +163,9 @@ impl Report {
                 "cutting over: waiting until the source's writes stop".into()
             }
             Phase::CuttingOver => "cutting over".to_owned(),
-            Phase::Comparing => format!("applications can switch to Lightcone now; comparing: {verified} rows"),
-            Phase::Watching => "watching the source for late writes".to_owned(),
+            Phase::Comparing => format!("following and comparing: {verified} rows"),
+            Phase::Refreshing => "filling the materialized views".to_owned(),
+            Phase::Switched => "applications can switch to Lightcone now; the source refuses their writes".to_owned(),
         };
         let lag = [lag_ms.map(|ms| format!("{ms} ms")), lag_bytes.map(|bytes| format!("{bytes} bytes"))];
         let lag =
@@ -167,6 +180,7 @@ impl Report {
         if self.is_json {
             let phase = if failure.is_some() { "failed" } else { "done" };
             let result = json!({ "phase": phase, "counts": &*counts, "errors": failure.as_slice(), "problems": progress.problems,
+                "may_switch": progress.may_switch,
                 "warnings": progress.warnings, "suggestions": progress.suggestions, "seconds": seconds });
             self.print(&result.to_string())
         } else if let Some(summary) = &progress.summary {
@@ -174,7 +188,7 @@ impl Report {
         } else if failure.is_none() {
             self.print(&format!(
                 "{copied} rows copied and {replayed} changes applied in {seconds:.1} s\n\
-                 all {tables} tables are equal, with {verified} rows"
+                 {verified} rows compared, and all {tables} tables are equal"
             ))
         } else {
             Ok(())

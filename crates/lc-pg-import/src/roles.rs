@@ -1,4 +1,4 @@
-//! The roles that a database uses, their rights in it, and its settings.
+//! The roles that a database uses, and their rights in it.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,12 @@ use serde::Deserialize;
 
 use crate::connection::Connection;
 use crate::error::Result;
+use crate::import::Import;
 use crate::report::Report;
-use crate::schema::Schema;
+use crate::schema::{Schema, hash_line};
+use crate::settings::Settings;
 use crate::target::Target;
-use crate::{identifier, some_of};
+use crate::{identifier, joined, some_of};
 
 /// A row of `roles.sql`.
 #[derive(Default, Deserialize)]
@@ -43,14 +45,15 @@ impl Role {
 /// A row of `defaults.sql`.
 #[derive(Deserialize)]
 struct Preset {
-    sql: String,
-    is_privilege: bool,
+    sql: Option<String>,
     roles: Vec<String>,
 }
 
 pub(crate) struct Roles {
     used: Vec<Role>,
     presets: Vec<Preset>,
+    /// The roles with privileges on objects and their members, also those that cannot sign in, each with such groups.
+    privileged: Vec<(String, Vec<String>)>,
 }
 
 impl Roles {
@@ -61,14 +64,47 @@ impl Roles {
 
     /// Users belong to the whole cluster, so the other roles of the source's server stay out.
     fn select(mut all: Vec<Role>, mut presets: Vec<Preset>, mut named: BTreeSet<String>) -> Roles {
-        named.extend(presets.iter().filter(|it| it.is_privilege).flat_map(|it| it.roles.clone()));
+        let with_groups = |role: &Role| {
+            let groups = Vec::from_iter(role.groups.iter().filter(|it| named.contains(*it)).cloned());
+            (named.contains(&role.name) || !groups.is_empty()).then(|| (role.name.clone(), groups))
+        };
+        let privileged = all.iter().filter_map(with_groups).collect();
+        named.extend(presets.iter().flat_map(|it| it.roles.clone()));
         named.extend(all.iter().filter(|role| role.is_owner || role.is_admitted).map(|role| role.name.clone()));
         all.retain(|role| {
             let mut groups = role.groups.iter().chain(&role.uninherited_groups);
             named.contains(&role.name) || role.may_connect() && groups.any(|it| named.contains(it))
         });
         presets.retain(|preset| preset.roles.iter().all(|name| all.iter().any(|role| role.name == *name)));
-        Roles { used: all, presets }
+        Roles { used: all, presets, privileged }
+    }
+
+    pub fn has(&self, name: &str) -> bool {
+        self.used.iter().any(|role| role.name == name)
+    }
+
+    /// Whether another user of an application can sign in.
+    pub fn has_users_besides(&self, name: &str) -> bool {
+        self.used.iter().any(|role| role.may_connect() && !role.is_superuser && role.name != name)
+    }
+
+    /// Lines that change with the rights and settings. The ways to keep users from signing in or writing do not affect them.
+    pub fn access(&self, schema: &Schema, settings: &Settings) -> String {
+        let is_privileged = |name: &String| self.privileged.iter().any(|it| it.0 == *name);
+        let settings = settings.all().filter(|it| it.role.as_ref().is_none_or(is_privileged));
+        let settings = settings.filter(|it| it.name != "default_transaction_read_only");
+        let settings = settings.map(|it| format!("{} {}", it.role.as_deref().unwrap_or_default(), it.assignment()));
+        let members = self.privileged.iter().filter(|it| !it.1.is_empty());
+        let presets = self.presets.iter().filter_map(|it| it.sql.as_ref());
+        let shared = [
+            hash_line(&joined(settings, ";"), "settings"),
+            hash_line(
+                &joined(members.map(|(name, groups)| format!("{name} {}", groups.join(" "))), ";"),
+                "memberships",
+            ),
+            hash_line(&joined(presets, ";"), "default privileges"),
+        ];
+        schema.objects.iter().map(|it| hash_line(&it.access.join(";"), &it.label())).chain(shared).collect()
     }
 
     /// Those whose names Lightcone refuses.
@@ -88,46 +124,51 @@ impl Roles {
         })
     }
 
-    /// Warns of what cannot be imported.
-    pub fn warn(&self, report: &Report) {
-        let names = |has: fn(&Role) -> bool| some_of(self.used.iter().filter(|role| has(role)).map(|role| &role.name));
-        let lost = self.used.iter().flat_map(|user| {
-            self.groups(user).filter(|it| !it.1).map(move |(group, _)| format!("{} in {group}", user.name))
-        });
-        let uninherited = self.used.iter().filter(|it| it.may_connect()).flat_map(|user| {
-            let groups = user.uninherited_groups.iter().filter(|name| self.used.iter().any(|it| it.name == **name));
-            groups.map(move |group| format!("{} in {group}", user.name))
-        });
+    /// The rights that Lightcone cannot have, each with its name for `--accept`. The import's own user needs some of
+    /// them only for the import, so those are warnings.
+    pub fn differences(&self, schema: &Schema, login: &str, report: &Report) -> [(&'static str, Vec<String>); 5] {
+        let names = |has: &dyn Fn(&Role) -> bool| {
+            Vec::from_iter(self.used.iter().filter(|role| has(role)).map(|role| role.name.clone()))
+        };
+        let lost = |is_own: bool| {
+            let users = self.used.iter().filter(|it| it.may_connect() && (it.name == login) == is_own);
+            Vec::from_iter(users.flat_map(|user| {
+                let uninherited = user.uninherited_groups.iter().map(|it| &**it).filter(|it| self.has(it));
+                let groups = self.groups(user).filter(|it| !it.1).map(|it| it.0).chain(uninherited);
+                groups.map(move |group| format!("{} in {group}", user.name))
+            }))
+        };
+        let has_policies = schema.objects.iter().any(|it| it.is("row security"));
+        let bypasses = |role: &Role| has_policies && role.bypasses_policies && !role.is_superuser;
         let warnings = [
             (
-                names(Role::may_connect),
+                names(&Role::may_connect),
                 "passwords cannot be copied, so run ALTER USER … PASSWORD in Lightcone for these users",
             ),
             (
-                names(|it| it.can_login && !it.may_connect()),
+                names(&|it| it.can_login && !it.may_connect()),
                 "any privilege admits a user in Lightcone, so set no password for these, whom the source locks out",
             ),
-            (names(|it| it.may_connect() && it.has_limits), "Lightcone has no VALID UNTIL or CONNECTION LIMIT for"),
-            (
-                names(|it| it.may_connect() && it.lacks_public),
-                "the schema public needs no USAGE in Lightcone, so these users can use their privileges in it",
-            ),
-            (some_of(uninherited), "members always inherit in Lightcone, so these memberships are not imported"),
-            (names(|it| it.is_superuser), "these superusers only get all privileges in this database"),
-            (
-                names(|it| it.bypasses_policies && !it.is_superuser),
-                "Lightcone has no BYPASSRLS, so policies apply to these roles",
-            ),
-            (
-                some_of(lost),
-                "Lightcone has no memberships in users or predefined roles; grant the privileges directly instead of",
-            ),
+            (names(&|it| it.is_superuser), "these superusers only get all privileges in this database"),
+            (names(&|it| bypasses(it) && it.name == login), "Lightcone has no BYPASSRLS, so policies apply to"),
+            (lost(true), "these memberships of the import's user are not imported"),
         ];
-        warnings.iter().filter(|it| !it.0.is_empty()).for_each(|(names, text)| report.warn(format!("{text}: {names}")));
+        for (names, text) in warnings.iter().filter(|it| !it.0.is_empty()) {
+            report.warn(format!("{text}: {}", some_of(names)));
+        }
+        let restrictive = self.presets.iter().filter(|it| it.sql.is_none());
+        [
+            ("bypassrls", names(&|it| bypasses(it) && it.name != login)),
+            ("default-privileges", restrictive.flat_map(|it| it.roles.clone()).collect()),
+            ("memberships", lost(false)),
+            ("public-usage", names(&|it| it.may_connect() && it.lacks_public)),
+            ("user-limits", names(&|it| it.may_connect() && it.has_limits)),
+        ]
     }
 
     /// Creates the missing ones. Only a superuser can; for another user, they must exist.
-    pub async fn create(&self, target: &mut Target, report: &Report, is_first: bool) -> Result<()> {
+    pub async fn create(&self, target: &mut Target, import: &Import, is_first: bool) -> Result<()> {
+        let report = &import.report;
         let is_superuser = "SELECT rolsuper FROM pg_roles WHERE rolname = current_user";
         let is_superuser = target.retrying(async |connection| connection.value(is_superuser).await).await? == "t";
         let existing =
@@ -159,26 +200,25 @@ impl Roles {
             let groups = self.groups(role).filter(|it| it.1);
             grants.extend(groups.map(|(group, _)| format!("GRANT {} TO {name}", identifier(group))));
         }
-        run_optional(target, grants, report).await
+        grant(target, grants, import).await
     }
 
-    /// Sets the defaults of sessions and privileges. They would also affect the objects that the import creates.
-    pub async fn set_defaults(&self, target: &mut Target, report: &Report) -> Result<()> {
-        let database = identifier(&target.endpoint.database);
-        run_optional(target, self.presets.iter().map(|it| it.sql.replacen('\u{1}', &database, 1)).collect(), report)
-            .await
+    /// Sets the default privileges. They would also affect the objects that the import creates.
+    pub async fn set_defaults(&self, target: &mut Target, import: &Import) -> Result<()> {
+        grant(target, self.presets.iter().filter_map(|it| it.sql.clone()).collect(), import).await
     }
 }
 
-/// A statement that Lightcone refuses becomes a warning. A setting's value is left out, because it can be a secret.
-async fn run_optional(target: &mut Target, statements: Vec<String>, report: &Report) -> Result<()> {
+async fn grant(target: &mut Target, statements: Vec<String>, import: &Import) -> Result<()> {
     for sql in statements {
         let refusal = target.retrying(async |connection| match connection.execute(&sql).await {
-            Err(error) if !error.is_temporary => Ok(Some(error)),
+            Err(error) if !error.is_temporary => Ok(Some(error.about(&sql))),
             other => other.map(|()| None),
         });
-        if let Some(error) = refusal.await? {
-            report.warn(format!("{} was not imported: {error}", sql.split(" = ").next().unwrap_or_default()));
+        match refusal.await? {
+            Some(error) if import.accepts("refused-grants") => import.report.warn(error.to_string()),
+            Some(error) => return Err(error.with_remedy("import as a superuser, or pass --accept refused-grants")),
+            None => {}
         }
     }
     Ok(())

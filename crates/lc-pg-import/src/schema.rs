@@ -12,9 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::some_of;
-#[cfg(test)]
-pub(crate) use table::Column;
-pub(crate) use table::Table;
+pub(crate) use table::{Column, Table};
 
 /// The objects that are imported.
 #[derive(Default)]
@@ -29,8 +27,8 @@ pub(crate) struct Schema {
     pub unmatched: Vec<String>,
     /// The roles that own objects or have privileges on them.
     pub roles: BTreeSet<String>,
-    /// Privileges that Lightcone cannot have, each with the names of the objects.
-    pub warnings: BTreeMap<String, BTreeSet<String>>,
+    /// Privileges that Lightcone cannot have, by their name for `--accept`, each with the names of the objects.
+    pub differences: BTreeMap<String, BTreeSet<String>>,
 }
 
 /// A row of `objects.sql`, or a table.
@@ -73,7 +71,7 @@ pub(crate) enum Stage {
 struct Access {
     id: String,
     sql: Option<String>,
-    warning: Option<String>,
+    difference: Option<String>,
     roles: Vec<String>,
 }
 
@@ -148,13 +146,13 @@ impl Schema {
         let places: BTreeMap<_, _> = objects.iter().enumerate().map(|(at, it)| (it.id.clone(), at)).collect();
         tables.retain(|table| places.contains_key(&table.id()));
         let mut schema = Schema { tables, left_out, unmatched, ..Schema::default() };
-        for Access { id, sql, warning, roles } in access {
+        for Access { id, sql, difference, roles } in access {
             let Some(object) = places.get(&id).map(|at| &mut objects[*at]) else { continue };
             object.access.extend(sql);
             schema.roles.extend(roles);
-            warning
-                .into_iter()
-                .for_each(|text| _ = schema.warnings.entry(text).or_default().insert(object.name.clone()));
+            if let Some(name) = difference {
+                schema.differences.entry(name).or_default().insert(object.name.clone());
+            }
         }
         Ok(Schema { objects, ..schema })
     }
@@ -173,14 +171,15 @@ impl Schema {
     pub fn definitions(&self) -> String {
         let line = |object: &Object| {
             let sql = object.sql.as_deref().filter(|_| !object.is("refresh")).unwrap_or_default();
-            format!("{:016x} {}\n", xxh3_64(sql.as_bytes()), object.label().replace('\n', " "))
+            hash_line(sql, &object.label())
         };
         self.objects.iter().map(line).collect()
     }
 
-    /// Changes with any owner, grant or comment.
-    pub fn access_hash(&self) -> String {
-        format!("{:016x}", xxh3_64(crate::joined(self.objects.iter().flat_map(|it| &it.access), "\n").as_bytes()))
+    /// Whether it has these [definitions](Schema::definitions), except for some that come after the first `created`.
+    pub fn lacks_only_later(&self, earlier: &str, created: usize) -> bool {
+        let (present, known) = (self.definitions(), BTreeSet::from_iter(earlier.lines()));
+        present.lines().take(created).eq(earlier.lines().take(created)) && present.lines().all(|it| known.contains(it))
     }
 
     /// Fails unless the schema still has these [definitions](Schema::definitions).
@@ -191,6 +190,11 @@ impl Schema {
             BTreeSet::from_iter(before.symmetric_difference(&now).filter_map(|line| Some(line.split_once(' ')?.1)));
         if changed.is_empty() { Ok(()) } else { Err(changed_error(&some_of(changed))) }
     }
+}
+
+/// A line with the hash of a text, and the label of what it describes.
+pub(crate) fn hash_line(text: &str, label: &str) -> String {
+    format!("{:016x} {}\n", xxh3_64(text.as_bytes()), label.replace('\n', " "))
 }
 
 pub(crate) fn changed_error(objects: &str) -> Error {

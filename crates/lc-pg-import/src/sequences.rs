@@ -5,7 +5,7 @@ use serde::Deserialize;
 use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::schema::Schema;
-use crate::target::Target;
+use crate::target::{State, Target};
 use crate::{joined, literal};
 
 #[derive(Deserialize)]
@@ -26,13 +26,10 @@ pub(crate) async fn list(source: &mut Connection, schema: &Schema) -> Result<Vec
 }
 
 /// Never moves a used sequence back. One that is ahead is set too, so that other regions drop the values that they have
-/// borrowed, unless it `may_be_in_use`: an application could then take a value between the read and the write.
-pub(crate) async fn advance(
-    source: &mut Connection,
-    target: &mut Target,
-    sequences: &[Sequence],
-    may_be_in_use: bool,
-) -> Result<()> {
+/// borrowed. If applications have switched in an earlier import, they may use one that no table owns. That one is not set,
+/// because they could take a value between the read and the write.
+pub(crate) async fn advance(source: &mut Connection, target: &mut Target, sequences: &[Sequence]) -> Result<()> {
+    let has_users = !target.retrying(async |connection| State::switched_tables(connection).await).await?.is_empty();
     for sequences in sequences.chunks(AT_ONCE) {
         let reads = sequences.iter().map(|it| format!("SELECT last_value, is_called FROM {};", it.ident));
         let values = source.query(&reads.collect::<String>()).await?.rows;
@@ -42,7 +39,7 @@ pub(crate) async fn advance(
             let is_behind = format!("NOT is_called OR last_value {sign} {last}");
             let set = format!("SELECT pg_catalog.setval({}", literal(name));
             let renewal = format!("{set}, last_value) FROM {name} WHERE NOT ({is_behind});");
-            let renewal = if may_be_in_use { "" } else { &renewal };
+            let renewal = if has_users && sequence.table.is_none() { "" } else { &renewal };
             format!("{renewal}{set}, '{last}', {is_called}) FROM {name} WHERE {is_behind};")
         };
         target.execute(&sequences.iter().zip(&names).zip(&values).map(set).collect::<String>()).await?;

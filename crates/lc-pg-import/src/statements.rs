@@ -1,6 +1,7 @@
 //! Turns a change of the source into a statement that changes exactly one row of the target.
 
 use bytes::Bytes;
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 use crate::error::{Error, Result};
 use crate::pgoutput::{Change, Datum, OldRow, Row};
@@ -12,6 +13,13 @@ use crate::{identifier, joined};
 pub(crate) struct Statement {
     pub sql: String,
     pub values: Vec<Option<Bytes>>,
+    /// If it returns the row that it has written: the table's oid, and the [hash](hash_of) of the source's values.
+    pub expected: Option<(u32, u64)>,
+}
+
+/// NULL counts as empty.
+pub(crate) fn hash_of<'a>(values: impl Iterator<Item = &'a [u8]>) -> u64 {
+    values.fold(0, |hash, value| xxh3_64_with_seed(value, hash))
 }
 
 /// `sent` has, for each column of the table, its position in the change's rows. `None` if nothing needs to change.
@@ -42,6 +50,9 @@ pub(crate) fn of_change(table: &Destination, sent: &[Option<usize>], change: Cha
             sql
         }
     };
+    if let Change::Insert(new) | Change::Update(_, new) = &change {
+        it.expect(table, &widen(new));
+    }
     Ok(Some(it))
 }
 
@@ -49,6 +60,21 @@ impl Statement {
     fn parameter(&mut self, column: &TargetColumn, value: &Option<Bytes>) -> String {
         self.values.push(value.clone());
         format!("${}::{}", self.values.len(), column.type_name)
+    }
+
+    /// Makes it return the columns that the source has sent. The text of a `regclass` depends on the search path.
+    fn expect(&mut self, table: &Destination, row: &Row) {
+        let all = table.columns.iter().zip(&table.source.columns).zip(row);
+        let sent = Vec::from_iter(all.filter_map(|((column, source), datum)| match datum {
+            Datum::Value(value) if !source.has_newer_stems && !column.type_name.starts_with("reg") => {
+                Some((identifier(&column.name), value.as_deref().unwrap_or_default()))
+            }
+            _ => None,
+        }));
+        if !sent.is_empty() {
+            self.sql += &format!(" RETURNING {}", joined(sent.iter().map(|it| &it.0), ", "));
+            self.expected = Some((table.source.oid, hash_of(sent.iter().map(|it| it.1))));
+        }
     }
 
     /// The values of the written columns. A missing one is named by its column.
@@ -96,14 +122,17 @@ impl Statement {
             match datum {
                 _ if has_key && !source.is_key || source.is_generated => {}
                 Datum::Missing => return Err(Error::fatal("the source has changed its replica identity")),
-                Datum::Value(None) => terms.push(format!("{name}::text IS NULL")),
+                Datum::Value(None) => {
+                    terms.push(format!("{} IS NULL", column.lookup_key(&name).unwrap_or(format!("{name}::text"))));
+                }
+                Datum::Value(value) if has_key => terms.push(format!("{name} = {}", self.parameter(column, value))),
                 Datum::Value(value) => {
-                    if has_key || INDEXED_TYPES.contains(&&*column.type_name) {
-                        terms.push(format!("{name} = {}", self.parameter(column, value)));
-                    }
-                    if !has_key {
-                        terms.push(format!("{name}::text COLLATE \"C\" = {}::text", self.parameter(column, value)));
-                    }
+                    let value = self.parameter(column, value);
+                    let keys = column.lookup_key(&name).zip(column.lookup_key(&value));
+                    // The first term is for the import's index, the second for one of the table's own.
+                    terms.extend(keys.iter().filter(|(key, _)| *key != name).map(|(a, b)| format!("{a} = {b}")));
+                    terms.extend(keys.map(|_| format!("{name} = {value}")));
+                    terms.push(format!("{name}::text COLLATE \"C\" = {value}::text"));
                 }
             }
         }
@@ -115,19 +144,6 @@ impl Statement {
         })
     }
 }
-
-/// A table without a key may still have an index on such a column.
-const INDEXED_TYPES: &[&str] = &[
-    "smallint",
-    "integer",
-    "bigint",
-    "uuid",
-    "text",
-    "character varying",
-    "date",
-    "timestamp without time zone",
-    "timestamp with time zone",
-];
 
 #[cfg(test)]
 mod tests {
@@ -157,7 +173,7 @@ mod tests {
     #[test]
     fn an_update_leaves_out_the_key_and_unchanged_large_values() {
         let sql = statement(true, true, Change::Update(None, vec![text("1"), text("{}")]));
-        assert_eq!(sql.as_deref(), Some("UPDATE t SET body = $2::json WHERE id = $1::bigint"));
+        assert_eq!(sql.as_deref(), Some("UPDATE t SET body = $2::json WHERE id = $1::bigint RETURNING id, body"));
         assert_eq!(statement(true, true, Change::Update(None, vec![text("1"), Datum::Missing])), None);
     }
 
@@ -167,7 +183,9 @@ mod tests {
         let sql =
             statement(true, true, Change::Update(Some(old), vec![text("2"), Datum::Missing])).expect("a statement");
         assert!(
-            sql.ends_with("INSERT INTO t (id, body) OVERRIDING SYSTEM VALUE SELECT $2::bigint, body FROM gone"),
+            sql.ends_with(
+                "INSERT INTO t (id, body) OVERRIDING SYSTEM VALUE SELECT $2::bigint, body FROM gone RETURNING id"
+            ),
             "{sql}"
         );
     }
@@ -175,7 +193,7 @@ mod tests {
     #[test]
     fn without_a_key_only_one_of_several_equal_rows_is_deleted() {
         let old = OldRow { values: vec![Datum::Value(None), text("{}")], is_only_key: false };
-        let same = "id::text IS NULL AND body::text COLLATE C = $1::json::text";
+        let same = "id IS NULL AND body::text COLLATE C = $1::json::text";
         let expected = format!("DELETE FROM t WHERE {same} AND ctid = (SELECT ctid FROM t WHERE {same} LIMIT 1)");
         assert_eq!(statement(false, false, Change::Delete(old)), Some(expected));
     }

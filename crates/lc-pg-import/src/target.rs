@@ -2,6 +2,7 @@
 
 mod state;
 mod tables;
+mod temporary_objects;
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -20,29 +21,36 @@ pub(crate) struct Target {
     /// The tables whose rows this session carries, if the database has regions.
     guarded: Rc<[String]>,
     /// Runs on each new connection.
-    preamble: &'static str,
+    preamble: Rc<str>,
     connection: Option<Connection>,
 }
 
 impl Target {
     pub fn new(endpoint: &Endpoint, retry_for: Duration) -> Target {
-        Target { endpoint: endpoint.clone(), retry_for, guarded: Rc::new([]), preamble: WRITER, connection: None }
+        let (guarded, preamble) = (Rc::default(), WRITER.into());
+        Target { endpoint: endpoint.clone(), retry_for, guarded, preamble, connection: None }
+    }
+
+    /// Makes the sessions that write evaluate constraints with these settings of the source.
+    pub fn adopt(&mut self, settings: &str) {
+        (self.preamble, self.connection) = (format!("{WRITER}; {settings}").into(), None);
     }
 
     /// Another session for the same tables.
     pub fn writer(&self) -> Target {
-        Target { guarded: self.guarded.clone(), ..Target::new(&self.endpoint, self.retry_for) }
+        let (guarded, preamble) = (self.guarded.clone(), self.preamble.clone());
+        Target { guarded, preamble, ..Target::new(&self.endpoint, self.retry_for) }
     }
 
     /// A session that reads one snapshot until it reconnects.
     pub fn reader(&self) -> Target {
-        Target { preamble: READER, ..self.writer() }
+        Target { preamble: READER.into(), ..self.writer() }
     }
 
     /// A session in the database `postgres`.
     pub fn of_cluster(&self) -> Target {
         let endpoint = Endpoint { database: "postgres".to_owned(), ..self.endpoint.clone() };
-        Target { preamble: "", ..Target::new(&endpoint, self.retry_for) }
+        Target { preamble: "".into(), ..Target::new(&endpoint, self.retry_for) }
     }
 
     /// A connection that the caller owns, and must replace after an error.
@@ -50,7 +58,7 @@ impl Target {
         let prepare = async |connection: &mut Connection| {
             let region = self.region_of(connection).await?;
             configure(connection, &[("lightcone.read", "strong"), ("lightcone.stay", "off")]).await?;
-            connection.execute(self.preamble).await?;
+            connection.execute(&self.preamble).await?;
             require_placement(connection, &self.guarded, &region).await
         };
         self.endpoint.connect(&[], prepare).await

@@ -12,16 +12,29 @@ use crate::connection::Connection;
 use crate::endpoint::{Endpoint, Given};
 use crate::error::{Error, Result};
 use crate::schema::{Object, Schema, Table};
+use crate::source::{Database, configure};
 
 pub(crate) struct Trial {
-    connection: Connection,
+    pub connection: Connection,
+    /// By id, each object that is missing or incomplete, with the label of the first cause.
+    pub failed: BTreeMap<String, String>,
 }
 
 impl Trial {
-    pub async fn start() -> Result<Trial> {
+    /// Works in a database like the source's. Also returns the error if that needs another locale.
+    pub async fn start(database: &Database) -> Result<(Trial, Option<Error>)> {
+        let server = MemoryServer::new(RealClock::new(), RealRandom, MEMORY_BYTES);
+        let mut first = Trial::connect(server.clone(), "postgres").await?;
+        let refusal = first.refusal(&database.definition("trial")).await?;
+        if refusal.is_some() {
+            first.connection.execute("CREATE DATABASE trial").await?;
+        }
+        Ok((Trial::connect(server, "trial").await?, refusal))
+    }
+
+    async fn connect(mut server: MemoryServer, database: &str) -> Result<Trial> {
         let open = || {
             let (ours, mut theirs) = UnixStream::pair()?;
-            let mut server = MemoryServer::new(RealClock::new(), RealRandom, MEMORY_BYTES);
             lc_env::spawn_thread_with_stack("sql", lc_sql::STACK_BYTES, move || {
                 lc_pg::serve(&mut theirs, &mut server)
             })?;
@@ -29,9 +42,10 @@ impl Trial {
         };
         let socket = open().map_err(|error: io::Error| Error::fatal(format!("start the check: {error}")))?;
         let mut connection = Connection::new(Box::new(socket), String::new(), None);
-        let endpoint = Endpoint::parse("postgresql://default@/postgres?sslmode=disable", Given::default());
-        endpoint.map_err(Error::fatal)?.sign_in(&mut connection, &[("check_function_bodies", "off")]).await?;
-        Ok(Trial { connection })
+        let endpoint = Endpoint::parse(&format!("postgresql://default@/{database}?sslmode=disable"), Given::default());
+        endpoint.map_err(Error::fatal)?.sign_in(&mut connection, &[]).await?;
+        configure(&mut connection, &[]).await?;
+        Ok(Trial { connection, failed: BTreeMap::new() })
     }
 
     /// The engine's error, if there is one.
@@ -43,15 +57,14 @@ impl Trial {
     }
 
     pub async fn problems(&mut self, schema: &Schema) -> Result<Vec<Problem>> {
-        // By id, each object that is missing or incomplete, with the label of the first cause.
-        let (mut problems, mut failed) = (Vec::new(), BTreeMap::<&str, String>::new());
+        let (mut problems, mut failed) = (Vec::new(), BTreeMap::<String, String>::new());
         for object in &schema.objects {
             let Some(sql) = &object.sql else {
                 problems.push(unsupported(object));
-                failed.insert(&object.id, object.label());
+                failed.insert(object.id.clone(), object.label());
                 continue;
             };
-            let Some(error) = self.refusal(sql).await? else { continue };
+            let Some(error) = self.create(object, sql).await? else { continue };
             let cause = object.needs.iter().find_map(|id| failed.get(&**id)).cloned();
             let table = schema.tables.iter().find(|table| table.id() == object.id);
             let mut found = match table {
@@ -63,7 +76,7 @@ impl Trial {
                 found.push(refused(object, object.label(), error));
             }
             problems.append(&mut found);
-            failed.insert(&object.id, cause.unwrap_or_else(|| object.label()));
+            failed.insert(object.id.clone(), cause.unwrap_or_else(|| object.label()));
         }
         // A function's body can name objects that are created after it.
         self.refusal("SET check_function_bodies = on").await?;
@@ -72,7 +85,19 @@ impl Trial {
             let is_certain = |error: &Error| error.code == "0A000" || error.code == "42601";
             problems.extend(error.filter(is_certain).map(|error| refused(object, object.label(), error)));
         }
+        self.failed = failed;
         Ok(problems)
+    }
+
+    /// Keeps no object that would refuse rows which the import accepts. A check's own function may read other tables,
+    /// which are empty here.
+    async fn create(&mut self, object: &Object, sql: &str) -> Result<Option<Error>> {
+        let calls_own_function = || object.needs.iter().any(|id| id.starts_with("pg_proc/"));
+        if !(object.is("trigger mode") || object.is("check") && (sql.ends_with("NOT VALID") || calls_own_function())) {
+            return self.refusal(sql).await;
+        }
+        let refusal = self.refusal(&format!("BEGIN; {sql}")).await?;
+        self.connection.execute("ROLLBACK").await.map(|()| refusal)
     }
 
     /// Creates a table column by column, with those that are possible.
@@ -95,7 +120,8 @@ fn refused(object: &Object, label: String, error: Error) -> Problem {
     let usual =
         if error.code == "42601" { "Use only the SQL of PostgreSQL 15 in it" } else { "Change it at the source" };
     let advice = hint.as_deref().map_or(usual, |hint| hint.trim_end_matches('.'));
-    Problem::new(label, error.message, format!("{advice}, or pass --exclude '{}'", object.name))
+    let effect = if object.is("default") { ", after which inserts must give the column's value" } else { "" };
+    Problem::new(label, error.message, format!("{advice}, or pass --exclude '{}'{effect}", object.name))
 }
 
 /// For an object that has no statement.

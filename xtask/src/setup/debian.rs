@@ -120,17 +120,17 @@ pub fn sidekiq() -> Result<(), Failure> {
     provide(&[("sidekiq", "ruby-sidekiq")])
 }
 
-/// ActiveRecord and JDBC.
+/// ActiveRecord, JDBC, PgBouncer, and the sources of locales.
 pub fn sql_frameworks() -> Result<(), Failure> {
     provide(&[("javac", "default-jdk-headless")])?;
-    install(&["ruby-activerecord", "ruby-pg", "libpostgresql-jdbc-java"])
+    install(&["ruby-activerecord", "ruby-pg", "libpostgresql-jdbc-java", "pgbouncer", "locales"])
 }
 
 /// What the manual's examples for drivers need.
 pub fn drivers() -> Result<(), Failure> {
     sql_frameworks()?;
     psql()?;
-    install(&["pgbouncer", "golang-go", "golang-github-jackc-pgx-v4-dev"])
+    install(&["golang-go", "golang-github-jackc-pgx-v4-dev"])
 }
 
 /// `valgrind` and `callgrind_control`.

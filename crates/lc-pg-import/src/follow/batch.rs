@@ -1,5 +1,6 @@
 //! One transaction in the target, which holds whole transactions of the source and the position after them.
 
+use std::cell::RefCell;
 use std::collections::{BTreeSet, HashMap};
 use std::io;
 
@@ -7,12 +8,13 @@ use bytes::{BufMut, Bytes, BytesMut};
 use postgres_protocol::IsNull;
 use postgres_protocol::message::frontend;
 
-use crate::connection::Connection;
+use crate::connection::{Connection, Outcome};
 use crate::error::{Error, Result};
 use crate::some_of;
 use crate::source::Lsn;
-use crate::statements::Statement;
+use crate::statements::{Statement, hash_of};
 use crate::target::State;
+use crate::versions::Verified;
 
 /// Sends statements in pipelines. After an error it must be dropped, which rolls the transaction back.
 pub(super) struct Batch<'a> {
@@ -23,15 +25,19 @@ pub(super) struct Batch<'a> {
     /// For each statement that has no reply yet, the table of which it must change one row.
     unanswered: Vec<Option<&'a str>>,
     unanswered_bytes: usize,
+    /// The [`Statement::expected`] rows of those statements.
+    expected: Vec<(u32, u64)>,
+    verified: &'a RefCell<Verified>,
     is_open: bool,
     /// Whether the transaction has needed more than one pipeline, and should end soon.
     pub is_full: bool,
 }
 
 impl<'a> Batch<'a> {
-    pub fn new(target: Connection) -> Batch<'a> {
-        let (prepared, unanswered) = Default::default();
-        Batch { target, prepared, prepared_bytes: 0, unanswered, unanswered_bytes: 0, is_open: false, is_full: false }
+    pub fn new(target: Connection, verified: &'a RefCell<Verified>) -> Batch<'a> {
+        let (prepared, prepared_bytes, unanswered, unanswered_bytes, expected) = Default::default();
+        let (is_open, is_full) = (false, false);
+        Batch { target, prepared, prepared_bytes, unanswered, unanswered_bytes, expected, verified, is_open, is_full }
     }
 
     pub fn is_open(&self) -> bool {
@@ -42,7 +48,7 @@ impl<'a> Batch<'a> {
         if !std::mem::replace(&mut self.is_open, true) {
             // A deferrable key may have had duplicates in the middle of the source's transaction.
             for sql in ["BEGIN", "SET CONSTRAINTS ALL DEFERRED"] {
-                self.queue(Statement { sql: sql.to_owned(), values: Vec::new() }, None)?;
+                self.queue(Statement { sql: sql.to_owned(), ..Statement::default() }, None)?;
             }
         }
         self.queue(statement, table)?;
@@ -56,15 +62,17 @@ impl<'a> Batch<'a> {
     /// The commit is sent only after every statement has found its row.
     pub async fn commit(&mut self, old: Lsn, new: Lsn) -> Result<()> {
         let values = ["position".to_owned(), old.to_string(), new.to_string()].map(|text| Some(Bytes::from(text)));
-        self.add(Statement { sql: State::ADVANCE.to_owned(), values: values.into() }, Some(POSITION)).await?;
+        let advance = Statement { sql: State::ADVANCE.to_owned(), values: values.into(), expected: None };
+        self.add(advance, Some(POSITION)).await?;
         self.send().await?;
         (self.is_open, self.is_full) = (false, false);
         self.target.execute("COMMIT").await
     }
 
-    fn queue(&mut self, Statement { sql, values }: Statement, table: Option<&'a str>) -> Result<()> {
+    fn queue(&mut self, Statement { sql, values, expected }: Statement, table: Option<&'a str>) -> Result<()> {
         let (prepared, prepared_bytes) = (&mut self.prepared, &mut self.prepared_bytes);
         self.unanswered.push(table);
+        self.expected.extend(expected);
         self.unanswered_bytes += sql.len() + values.iter().flatten().map(Bytes::len).sum::<usize>();
         self.target.queue(|out| {
             if !prepared.contains_key(&sql) {
@@ -92,9 +100,18 @@ impl<'a> Batch<'a> {
             Ok(())
         })?;
         let tables = || some_of(BTreeSet::from_iter(self.unanswered.iter().flatten().filter(|it| **it != POSITION)));
-        let explain = |error: Error| error.about(format_args!("applying changes of {}", tables()));
-        let counts = self.target.outcome().await.map_err(explain)?.counts;
+        let explain = |error: Error| {
+            let error = error.about(format_args!("applying changes of {}", tables()));
+            if error.is_about_rows() { error.with_remedy(REFUSED_ROW_REMEDY) } else { error }
+        };
+        let Outcome { rows, counts } = self.target.outcome().await.map_err(explain)?;
         self.unanswered_bytes = 0;
+        // Only a comparison of the table shows whether another text is another value.
+        for ((table, hash), row) in self.expected.drain(..).zip(&rows) {
+            if hash != hash_of(row.iter().map(String::as_bytes)) {
+                self.verified.borrow_mut().suspect(table);
+            }
+        }
         let mut checked =
             self.unanswered.drain(..).enumerate().filter_map(|(at, table)| Some((table?, counts.get(at))));
         match checked.find(|(_, count)| *count != Some(&1)) {
@@ -107,6 +124,9 @@ impl<'a> Batch<'a> {
 
 /// Stands for the table of the import's state.
 const POSITION: &str = "";
+/// The stream keeps the row, also after it is corrected.
+const REFUSED_ROW_REMEDY: &str =
+    "correct that row at the source, run --abandon, and repeat the import with --delete-extra";
 const PIPELINE_LENGTH: usize = 2000;
 const PIPELINE_BYTES: usize = 2 << 20;
 /// A session can have 4 MiB.

@@ -1,4 +1,4 @@
--- The owners, grants and comments of objects. Each row has a statement or a warning, and the roles that it names.
+-- The owners, grants and comments of objects. Each row has a statement or the name of a difference, and the roles that it names.
 WITH owned (catalog, oid, word, grant_word, ident, owner, acl) AS (
     SELECT 'pg_namespace', oid, 'SCHEMA', 'SCHEMA', quote_ident(nspname), nspowner, nspacl FROM pg_namespace WHERE oid >= 16384 OR nspname = 'public'
 UNION ALL
@@ -19,26 +19,40 @@ UNION ALL
 UNION ALL
     SELECT catalog, oid, grant_word, ident, owner, a.*, format(' (%I)', attname)
     FROM owned JOIN pg_attribute ON catalog = 'pg_class' AND attrelid = oid AND NOT attisdropped, aclexplode(attacl) a
-), access (catalog, oid, position, sql, warning, roles) AS (
+), access (catalog, oid, position, sql, difference, roles) AS (
     SELECT catalog, oid, 1, format('ALTER %s %s OWNER TO %s', word, ident, owner::regrole) COLLATE "C", NULL, ARRAY[owner]
     FROM owned
     WHERE pg_get_userbyid(owner) !~ '^pg_' AND (word, ident) <> ('SCHEMA', 'public') AND NOT EXISTS (
         SELECT FROM pg_depend WHERE classid::regclass::text = catalog AND objid = owned.oid AND objsubid = 0 AND deptype = 'i')
 UNION ALL
     SELECT catalog, oid, 2, CASE WHEN catalog = 'pg_proc' THEN format('REVOKE ALL ON %s %s FROM PUBLIC', grant_word, ident) END,
-        CASE WHEN catalog = 'pg_type' THEN 'every user of the database can use these types in Lightcone' END, '{}'
+        CASE WHEN catalog = 'pg_type' THEN 'type-privileges' END, '{}'
     FROM owned WHERE catalog IN ('pg_proc', 'pg_type') AND acl IS NOT NULL AND NOT EXISTS (SELECT FROM aclexplode(acl) WHERE grantee = 0)
 UNION ALL
     -- In Lightcone any privilege admits a user, so the defaults of PUBLIC in schema public are left to roles.sql.
     SELECT catalog, oid, 3, format('GRANT %s ON %s %s TO %s',
             string_agg(DISTINCT privilege_type || coalesce(columns, ''), ', '), grant_word, ident,
             CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END),
-        CASE WHEN bool_or(is_grantable) THEN 'Lightcone has no grant options, so only owners can grant privileges on these objects' END,
+        CASE WHEN bool_or(is_grantable) THEN 'grant-options' END,
         ARRAY[grantee]
     FROM granted
     WHERE grantee <> owner AND pg_get_userbyid(grantee) !~ '^pg_' AND privilege_type <> 'MAINTAIN' AND catalog <> 'pg_type'
         AND NOT (grantee = 0 AND (catalog = 'pg_proc' OR (grant_word, ident) = ('SCHEMA', 'public')))
     GROUP BY catalog, oid, grant_word, ident, grantee
+UNION ALL
+    SELECT catalog, oid, 3, NULL, 'owner-privileges', '{}'
+    FROM owned WHERE acl IS NOT NULL AND catalog <> 'pg_type' AND NOT (SELECT rolsuper FROM pg_roles r WHERE r.oid = owner) AND EXISTS (
+        SELECT privilege_type FROM aclexplode(acldefault(
+            CASE grant_word WHEN 'TABLE' THEN 'r' WHEN 'SEQUENCE' THEN 's' WHEN 'SCHEMA' THEN 'n' ELSE 'f' END::"char", owner))
+        WHERE privilege_type <> 'MAINTAIN'
+        EXCEPT SELECT privilege_type FROM aclexplode(acl) WHERE grantee IN (0, owner))
+UNION ALL
+    -- A table whose grants or policies are meant to limit the database's owner.
+    SELECT 'pg_class', c.oid, 3, NULL, 'database-owner', '{}'
+    FROM pg_class c, pg_database
+    WHERE datname = current_database() AND c.oid >= 16384 AND relkind IN ('r', 'p') AND NOT pg_has_role(datdba, relowner, 'USAGE') AND (
+        relrowsecurity AND has_table_privilege(datdba, c.oid, 'SELECT') OR datdba IN (SELECT grantee FROM aclexplode(relacl))
+        AND NOT (SELECT bool_and(has_table_privilege(datdba, c.oid, it)) FROM unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) it))
 UNION ALL
     SELECT 'pg_policy', oid, 3, format('ALTER POLICY %I ON %s TO %s', polname, polrelid::regclass,
         array_to_string(polroles::regrole[], ', ')), NULL, polroles
@@ -49,5 +63,5 @@ UNION ALL
     FROM pg_description, pg_identify_object(classoid, objoid, objsubid) o
     WHERE objoid >= 16384 AND o.type NOT IN ('extension', 'domain constraint')
 )
-SELECT catalog || '/' || oid AS id, sql, warning, ARRAY(SELECT pg_get_userbyid(role) FROM unnest(roles) role WHERE role <> 0) AS roles
+SELECT catalog || '/' || oid AS id, sql, difference, ARRAY(SELECT pg_get_userbyid(role) FROM unnest(roles) role WHERE role <> 0) AS roles
 FROM access ORDER BY position, sql

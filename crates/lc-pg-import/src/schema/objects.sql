@@ -139,3 +139,5 @@ UNION ALL
 SELECT catalog || '/' || oid AS id, kind, name, sql, 'pg_class/' || relation AS relation, depth
 FROM object
 WHERE NOT EXISTS (SELECT FROM pg_depend WHERE objid = object.oid AND deptype = 'e' AND classid::regclass::text = catalog)
+    -- What an import has left.
+    AND name <> 'lightcone_import' AND name !~ '(^|\.)lightcone_import_[0-9a-f]{16}'

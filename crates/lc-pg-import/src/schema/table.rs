@@ -24,6 +24,8 @@ pub(crate) struct Table {
     pub hides_rows: bool,
     pub is_owned: bool,
     pub owner: String,
+    /// Whether the import's user has the privileges to lock it and to give it triggers.
+    pub may_block: bool,
     pub columns: Vec<Column>,
 }
 
@@ -33,6 +35,8 @@ pub(crate) struct Column {
     pub definition: String,
     pub is_generated: bool,
     pub is_virtual: bool,
+    /// A generated `tsvector` of PostgreSQL 18. It needs Lightcone's stems to match Lightcone's queries, so it is not compared.
+    pub has_newer_stems: bool,
     /// Whether it is in the primary key, or in the index that is the table's replica identity. A deferrable key does not count.
     pub is_key: bool,
 }

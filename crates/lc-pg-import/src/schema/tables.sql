@@ -4,9 +4,11 @@ SELECT c.oid::int8, nspname || '.' || relname AS name, c.oid::regclass::text AS 
     greatest(reltuples::int8, pg_stat_get_live_tuples(c.oid)) AS rows,
     has_table_privilege(c.oid, 'SELECT') AND has_schema_privilege(n.oid, 'USAGE') AS is_readable,
     row_security_active(c.oid) AS hides_rows, pg_has_role(relowner, 'USAGE') AS is_owned, relowner::regrole::text AS owner,
+    has_table_privilege(c.oid, 'TRIGGER') AND has_table_privilege(c.oid, 'UPDATE, DELETE, TRUNCATE') AS may_block,
     coalesce((
         SELECT json_agg(json_build_object(
             'name', attname, 'is_generated', attgenerated <> '', 'is_virtual', attgenerated = 'v',
+            'has_newer_stems', attgenerated <> '' AND atttypid = 'tsvector'::regtype AND current_setting('server_version_num')::int >= 180000,
             'is_key', EXISTS (
                 SELECT FROM pg_index WHERE indrelid = c.oid AND indisvalid AND indimmediate AND attnum = ANY (indkey[:indnkeyatts - 1])
                     AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END),

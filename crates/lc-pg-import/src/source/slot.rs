@@ -1,11 +1,14 @@
 //! What an import leaves at the source while it follows: a replication slot, and a publication of the same name.
 
 use std::fmt;
+use std::time::Duration;
 
 use serde::Deserialize;
 
+use super::locks::{self, TABLES_AT_ONCE};
 use super::{BEGIN_SNAPSHOT, Database};
 use crate::connection::Connection;
+use crate::endpoint::Endpoint;
 use crate::error::{Error, Result};
 use crate::schema::Schema;
 use crate::{joined, literal};
@@ -30,7 +33,7 @@ impl fmt::Display for Lsn {
 
 #[derive(Clone, Deserialize)]
 pub(crate) struct Slot {
-    /// [`PREFIX`] and hexadecimal digits, so that it needs no quotes.
+    /// It matches [`Slot::NAME_PATTERN`], and so needs no quotes.
     pub name: String,
 }
 
@@ -41,15 +44,17 @@ pub(crate) struct Status {
 }
 
 impl Slot {
+    pub const NAME_PATTERN: &str = "^lightcone_import_[0-9a-f]{16}$";
+
     pub fn new(id: u64) -> Slot {
-        Slot { name: format!("{PREFIX}{id:016x}") }
+        Slot { name: format!("lightcone_import_{id:016x}") }
     }
 
     /// Those of all imports from this database, even if only the publication exists.
     pub async fn all(source: &mut Connection) -> Result<Vec<Slot>> {
         let names = "SELECT slot_name AS name FROM pg_replication_slots WHERE database = current_database() \
             UNION SELECT pubname FROM pg_publication";
-        source.records(&format!("SELECT name FROM ({names}) n WHERE name ~ '^{PREFIX}[0-9a-f]{{16}}$'")).await
+        source.records(&format!("SELECT name FROM ({names}) n WHERE name ~ '{}'", Slot::NAME_PATTERN)).await
     }
 
     /// False if another process runs this import. Otherwise none can, until the connection ends.
@@ -68,29 +73,69 @@ impl Slot {
         Ok(source.records(&query).await?.pop())
     }
 
-    /// Publishes the tables. The publication's comment lists the replica identities that it has changed.
-    pub async fn publish(&self, source: &mut Connection, database: &Database, schema: &Schema) -> Result<()> {
-        let (name, keyless) = (&self.name, || schema.published().filter(|table| table.lacks_identity()));
-        let mut sql = String::from(YIELD_TO_APPLICATIONS);
-        sql.extend(keyless().map(|table| format!("ALTER TABLE ONLY {} REPLICA IDENTITY FULL;", table.ident)));
-        let tables = joined(schema.published().map(|table| format!("ONLY {}", table.ident)), ", ");
-        let tables = if tables.is_empty() { tables } else { format!("FOR TABLE {tables}") };
+    /// Ends the stream of an earlier attempt, which the source may not know to be dead. The caller has the claim.
+    pub async fn release(&self, source: &mut Connection) -> Result<()> {
+        let name = &self.name;
+        let end =
+            format!("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '{name}'");
+        source.execute(&end).await.or_else(|error| if error.lacks_right() { Ok(()) } else { Err(error) })
+    }
+
+    /// Publishes the tables. The publication's comment lists the replica identities that it changes.
+    pub async fn publish(
+        &self,
+        source: &mut Connection,
+        database: &Database,
+        schema: &Schema,
+        retry_for: Duration,
+    ) -> Result<()> {
+        let name = &self.name;
+        let (keyless, others): (Vec<_>, Vec<_>) = schema.published().partition(|table| table.lacks_identity());
         // From version 18 on, a table refuses updates if its identity has a generated column that is not published.
         let options = if database.version >= 180_000 { "WITH (publish_generated_columns = stored)" } else { "" };
-        let earlier = joined(keyless().map(|table| format!("{}{}", table.replica_identity, table.oid)), " ");
+        let earlier = joined(keyless.iter().map(|table| format!("{}{}", table.replica_identity, table.oid)), " ");
         let comment = literal(&format!("Created by lightcone import. Earlier replica identities: {earlier}"));
-        sql += &format!("CREATE PUBLICATION {name} {tables} {options}; COMMENT ON PUBLICATION {name} IS {comment}");
-        source.execute(&sql).await
+        source
+            .execute(&format!("CREATE PUBLICATION {name} {options}; COMMENT ON PUBLICATION {name} IS {comment}"))
+            .await?;
+        let add = |table: &&str| format!("ALTER PUBLICATION {name} ADD TABLE ONLY {table};");
+        for tables in Vec::from_iter(others.iter().map(|table| &*table.ident)).chunks(TABLES_AT_ONCE) {
+            locks::alter(source, tables, &tables.iter().map(add).collect::<String>(), retry_for).await?;
+        }
+        // This needs an exclusive lock, so each table has a transaction of its own.
+        for table in keyless.iter().map(|table| &*table.ident) {
+            let sql = format!("ALTER TABLE ONLY {table} REPLICA IDENTITY FULL; {}", add(&table));
+            locks::alter(source, &[table], &sql, retry_for).await?;
+        }
+        Ok(())
     }
 
     /// Begins a transaction whose snapshot has exactly the commits before the returned position. The slot is temporary
     /// for now: a copy cannot be resumed, so an importer that dies during it should retain no log.
     pub async fn begin_snapshot(&self, replication: &mut Connection) -> Result<Lsn> {
         replication.execute(BEGIN_SNAPSHOT).await?;
-        let create = format!("CREATE_REPLICATION_SLOT {} TEMPORARY LOGICAL pgoutput USE_SNAPSHOT", self.temporary());
+        Ok(self.create_temporary(replication, "USE_SNAPSHOT").await?.0)
+    }
+
+    /// A new connection with such a snapshot, which keeps no slot.
+    pub async fn snapshot(&self, endpoint: &Endpoint) -> Result<(Connection, Lsn)> {
+        let (mut replication, mut reader) =
+            (super::connect_to_replicate(endpoint).await?, super::connect(endpoint).await?);
+        let (position, snapshot) = self.create_temporary(&mut replication, "EXPORT_SNAPSHOT").await?;
+        reader.execute(&format!("{BEGIN_SNAPSHOT}; SET TRANSACTION SNAPSHOT {}", literal(&snapshot))).await?;
+        replication.execute(&format!("DROP_REPLICATION_SLOT {}", self.temporary())).await?;
+        Ok((reader, position))
+    }
+
+    /// Waits for the server's open transactions. Returns the slot's position, and the name of an exported snapshot.
+    async fn create_temporary(&self, replication: &mut Connection, option: &str) -> Result<(Lsn, String)> {
+        let create = format!("CREATE_REPLICATION_SLOT {} TEMPORARY LOGICAL pgoutput {option}", self.temporary());
         // The backend of an earlier attempt may not have ended yet.
         let is_left = |error: Error| Error { is_temporary: error.is_temporary || error.code == "42710", ..error };
-        Lsn::parse(replication.query(&create).await.map_err(is_left)?.rows.concat().get(1).map_or("", |it| it))
+        match &replication.query(&create).await.map_err(is_left)?.rows.concat()[..] {
+            [_, position, snapshot, ..] => Ok((Lsn::parse(position)?, snapshot.clone())),
+            _ => Err(Error::fatal("the source has not described the new replication slot")),
+        }
     }
 
     /// Ends that transaction, and makes the slot permanent.
@@ -111,29 +156,28 @@ impl Slot {
     }
 
     /// Removes whatever exists. A table that another publication has keeps its full identity, because it needs one.
-    pub async fn remove(&self, source: &mut Connection) -> Result<()> {
+    pub async fn remove(&self, source: &mut Connection, retry_for: Duration) -> Result<()> {
         let name = &self.name;
         let drop =
             format!("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '{name}'");
+        self.release(source).await?;
         source.execute(&drop).await?;
+        // A published table without an identity refuses updates, so it leaves the publication in the same transaction.
         let resets = format!(
-            "SELECT format('ALTER TABLE ONLY %s REPLICA IDENTITY %s;', c.oid::regclass, \
+            "SELECT c.oid::regclass, concat( \
+                 (SELECT 'ALTER PUBLICATION {name} DROP TABLE ONLY ' || c.oid::regclass || ';' \
+                     FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid = c.oid), \
+                 'ALTER TABLE ONLY ', c.oid::regclass, ' REPLICA IDENTITY ', \
                  CASE earlier[1] WHEN 'n' THEN 'NOTHING' ELSE 'DEFAULT' END) \
              FROM pg_publication p, regexp_matches(obj_description(p.oid, 'pg_publication'), ' ([dni])(\\d+)', 'g') earlier \
                  JOIN pg_class c ON c.oid = earlier[2]::oid JOIN pg_namespace n ON n.oid = relnamespace \
              WHERE pubname = '{name}' AND relreplident = 'f' AND (nspname, relname) NOT IN \
                  (SELECT schemaname, tablename FROM pg_publication_tables WHERE pubname <> '{name}')"
         );
-        let resets = source.column(&resets).await?.concat();
-        let exists = source.value(&format!("SELECT true FROM pg_publication WHERE pubname = '{name}'")).await? == "t";
-        if exists {
-            source.execute(&format!("{YIELD_TO_APPLICATIONS} DROP PUBLICATION {name}; {resets}")).await
-        } else {
-            Ok(())
+        for row in source.query(&resets).await?.rows {
+            locks::alter(source, &[&row[0]], &row[1], retry_for).await?;
         }
+        let exists = source.value(&format!("SELECT true FROM pg_publication WHERE pubname = '{name}'")).await? == "t";
+        if exists { source.execute(&format!("DROP PUBLICATION {name}")).await } else { Ok(()) }
     }
 }
-
-const PREFIX: &str = "lightcone_import_";
-/// A statement that waits for a table's lock blocks all later ones. This is also below the usual `deadlock_timeout`.
-const YIELD_TO_APPLICATIONS: &str = "SET LOCAL lock_timeout = 300;";

@@ -1,8 +1,11 @@
 //! The progress of an import, in a table of the target. Each step commits with its new value, and so happens once.
 
+use std::collections::BTreeSet;
+
 use super::Target;
 use crate::connection::Connection;
 use crate::error::{Error, Result};
+use crate::schema::Schema;
 use crate::source::Lsn;
 use crate::{joined, literal};
 
@@ -12,17 +15,17 @@ pub(crate) struct State {
     pub id: u64,
     /// Whether the target had the tables before the import.
     pub is_prepared: bool,
-    /// See `Schema::definitions` and `Schema::access_hash`.
+    /// See `Schema::definitions` and `Roles::access`.
     pub definitions: String,
-    pub access_hash: String,
+    pub access: String,
     /// How many of the schema's objects exist.
     pub created: usize,
     /// The target has exactly the source's commits before it. `None` until a copy with a slot is complete.
     pub position: Option<Lsn>,
-    /// Whether the sequences were advanced after the copy, so that applications may have begun to use them.
-    pub has_sequences: bool,
-    /// Whether the last comparison has succeeded, so that only the removal of the slot and of this state is left.
+    /// Whether an import without a cut-over is complete, so that only the removal of this state is left.
     pub is_done: bool,
+    /// Whether applications may have been told to switch. From then on, the import writes no row and no sequence.
+    pub has_switched: bool,
 }
 
 impl State {
@@ -33,16 +36,19 @@ impl State {
         }
         let rows = target.query("SELECT name, value FROM lightcone_import.state FOR SHARE").await?.rows;
         let value = |name: &str| rows.iter().find(|row| row[0] == name).map_or("", |row| &row[1]);
-        let invalid = || Error::fatal("lightcone_import.state is from another release; drop the target database");
+        let invalid = || {
+            Error::fatal("another release has begun an import into this database")
+                .with_remedy("finish it with that release, or run --abandon, drop the database and start again")
+        };
         Ok(Some(State {
             id: value("id").parse().ok().filter(|_| value("version") == VERSION).ok_or_else(invalid)?,
             is_prepared: value("prepared") == "true",
             definitions: value("definitions").to_owned(),
-            access_hash: value("access").to_owned(),
+            access: value("access").to_owned(),
             created: value("created").parse().map_err(|_| invalid())?,
             position: Some(value("position")).filter(|text| !text.is_empty()).map(Lsn::parse).transpose()?,
-            has_sequences: value("sequences") == "true",
             is_done: value("done") == "true",
+            has_switched: value("switched") == "true",
         }))
     }
 
@@ -53,16 +59,37 @@ impl State {
             ("id", &self.id.to_string()),
             ("prepared", &self.is_prepared.to_string()),
             ("definitions", &self.definitions),
-            ("access", &self.access_hash),
+            ("access", &self.access),
             ("created", "0"),
+            ("switched", "false"),
         ];
-        let table =
-            "CREATE SCHEMA lightcone_import; CREATE TABLE lightcone_import.state (name text PRIMARY KEY, value text)";
+        let table = "CREATE SCHEMA IF NOT EXISTS lightcone_import; \
+            CREATE TABLE lightcone_import.state (name text PRIMARY KEY, value text)";
         target.open().await?.execute(&format!("{table}; {}", State::assignment(&rows))).await
     }
 
+    /// The schema stays if it has the record of a switch.
     pub async fn remove(target: &mut Target) -> Result<()> {
-        target.execute("DROP TABLE IF EXISTS lightcone_import.state; DROP SCHEMA IF EXISTS lightcone_import").await
+        let has_record = !target.retrying(async |connection| connection.value(RECORD).await).await?.is_empty();
+        let schema = if has_record { "" } else { "DROP SCHEMA IF EXISTS lightcone_import" };
+        target.execute(&format!("DROP TABLE IF EXISTS lightcone_import.state; {schema}")).await
+    }
+
+    /// Adds the tables to the record that outlives the import. It is a comment, which applications do not take for data.
+    pub async fn record_switch(target: &mut Connection, schema: &Schema) -> Result<()> {
+        let mut tables = State::switched_tables(target).await?;
+        tables.extend(schema.tables.iter().map(|table| table.name.clone()));
+        let record = format!("Applications have switched to these imported tables:\n{}", serde_json::json!(tables));
+        target.execute(&format!("COMMENT ON SCHEMA lightcone_import IS {}", literal(&record))).await
+    }
+
+    pub async fn switched_tables(target: &mut Connection) -> Result<BTreeSet<String>> {
+        let record = target.value(RECORD).await?;
+        let list = if record.is_empty() { "[]" } else { record.split_once('\n').unwrap_or_default().1 };
+        serde_json::from_str(list).map_err(|_| {
+            Error::fatal("the comment on the schema lightcone_import no longer says which tables applications use")
+                .with_remedy("import into another database")
+        })
     }
 
     /// The statement that sets values.
@@ -105,4 +132,5 @@ impl Target {
     }
 }
 
-const VERSION: &str = "1";
+const VERSION: &str = "2";
+const RECORD: &str = "SELECT obj_description(oid, 'pg_namespace') FROM pg_namespace WHERE nspname = 'lightcone_import'";

@@ -1,6 +1,6 @@
 //! What the target has, and how its tables correspond to those of the source.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
@@ -13,6 +13,8 @@ use crate::{identifier, joined};
 /// A database that exists.
 pub(crate) struct Survey {
     pub state: Option<State>,
+    /// The tables that applications have switched to, in any import.
+    pub switched: BTreeSet<String>,
     pub collation: String,
     has_regions: bool,
     tables: BTreeMap<String, TargetTable>,
@@ -25,6 +27,7 @@ struct TargetTable {
     ident: String,
     may_truncate: bool,
     replica_triggers: Vec<String>,
+    is_protected: bool,
     columns: Vec<TargetColumn>,
 }
 
@@ -37,6 +40,20 @@ pub(crate) struct TargetColumn {
     /// `GENERATED ALWAYS AS IDENTITY`, which no `UPDATE` can set.
     pub is_identity: bool,
 }
+
+impl TargetColumn {
+    /// If an index can find rows by this column: the key for one of its values. An index limits the size of its keys.
+    pub fn lookup_key(&self, value: &str) -> Option<String> {
+        match &*self.type_name {
+            "text" | "character varying" => Some(format!("pg_catalog.left({value}, 64) COLLATE \"C\"")),
+            name => SMALL_TYPES.contains(&name).then(|| value.to_owned()),
+        }
+    }
+}
+
+const SMALL_TYPES: [&str; 7] =
+    ["smallint", "integer", "bigint", "uuid", "date", "timestamp without time zone", "timestamp with time zone"];
+const LOOKUP_KEYS_MAX: usize = 16;
 
 /// A table of the source with its counterpart.
 #[derive(Default)]
@@ -60,6 +77,12 @@ impl Destination {
             none if none.is_empty() => self.source.ident.clone(),
             columns => format!("{} ({columns})", self.source.ident),
         }
+    }
+
+    /// The keys of an index that finds a row by its values.
+    pub fn lookup_keys(&self) -> impl Iterator<Item = String> {
+        let written = self.columns.iter().filter(|column| !column.is_generated);
+        written.filter_map(|column| column.lookup_key(&identifier(&column.name))).take(LOOKUP_KEYS_MAX)
     }
 
     pub fn removal_of_rows(&self) -> String {
@@ -92,6 +115,7 @@ impl Survey {
         let collation = "SELECT coalesce(daticulocale, datcollate) FROM pg_database WHERE datname = current_database()";
         Ok(Survey {
             state: State::read(target).await?,
+            switched: State::switched_tables(target).await?,
             collation: target.value(collation).await?,
             has_regions: !target.value("SELECT primary_region FROM lightcone_database").await?.is_empty(),
             tables: tables.into_iter().map(|table| (table.name.clone(), table)).collect(),
@@ -135,6 +159,12 @@ impl Survey {
             return Err(Error::fatal(format!("{why} {}", column.name)).with_remedy(remedy));
         }
         Ok(Destination { source: source.clone(), columns, may_truncate: table.may_truncate })
+    }
+
+    /// Those of the schema's tables to which others can write.
+    pub fn unprotected(&self, schema: &Schema) -> Vec<&str> {
+        let present = schema.tables.iter().filter_map(|table| self.tables.get(&table.name));
+        present.filter(|it| !it.is_protected).map(|it| &*it.ident).collect()
     }
 
     /// The triggers of a table that would fire although the import acts as a replica.

@@ -289,6 +289,7 @@ const PURE_VENDORS: &[&str] = &[
     "jiff",
     "md-5",
     "regex",
+    "rpds",
     "rsonpath-syntax",
     "stringprep",
     "encoding_rs",

@@ -4,6 +4,7 @@
 //! A map's latest writes are in memory, and its older ones may be in temporary files.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use bytes::Bytes;
 use lc_sql_types::Result;
@@ -299,6 +300,13 @@ impl MapBuffer {
     /// The position of the last write before this one.
     pub(crate) fn last_before(&self, position: u64) -> Option<u64> {
         self.log[..self.log.partition_point(|logged| logged.position < position)].last().map(|logged| logged.position)
+    }
+
+    /// The position and the key of each write in memory that has one of these positions.
+    pub(crate) fn keys_in(&self, positions: Range<u64>) -> impl Iterator<Item = (u64, &[u8])> {
+        let first = self.log.partition_point(|logged| logged.position < positions.start);
+        let writes = self.log[first..].iter().take_while(move |logged| logged.position < positions.end);
+        writes.map(|logged| (logged.position, &self.bytes[logged.offsets[0]..logged.offsets[1]]))
     }
 
     /// The positions of the first and the last write.

@@ -13,7 +13,7 @@ use crate::history::History;
 use crate::locks::{Claim, LockTable, Owner};
 use crate::peers::{Encoding, Lock};
 use crate::state::{self, StateKey};
-use crate::transaction::Counter;
+use crate::transaction::{Counter, SchemaWriters};
 use crate::{
     At, Direction, Fault, Freshness, KeyRange, LockInfo, LockMode, LockName, Page, Partition, Partitions, PrimaryFault,
     Storage, StorageId, Term, WaitInfo, Waiter, Wanted, Write,
@@ -47,6 +47,7 @@ pub(crate) struct Primary {
     /// By the id of their attempt.
     pub prepared: Mutex<BTreeMap<Bytes, Prepared>>,
     pub history: Mutex<History>,
+    pub schema_writers: Mutex<SchemaWriters>,
 }
 
 /// A table or index to delete.
@@ -153,6 +154,7 @@ impl Database {
             garbage: Mutex::default(),
             prepared: Mutex::default(),
             history: Mutex::default(),
+            schema_writers: Mutex::default(),
         };
         // A transaction with new maps is anchored in the main partition, and so does not outlive its primary.
         for (key, _) in records(storage, At::Committed, StorageId::STATE.in_partition(term.0), &[state::GARBAGE])? {

@@ -42,4 +42,6 @@ pub use storage::{
     At, Change, Format, Freshness, KEY_BYTES_MAX, Pinned, Storage, StorageId, Term, Version, Wanted, Write,
 };
 pub use stored_maps::{StoredMaps, Visit};
-pub use transaction::{Isolation, ReadLock, Savepoint, Scan, SchemaVersion, Sequence, Served, Snapshot, Transaction};
+pub use transaction::{
+    Isolation, ReadLock, Savepoint, Scan, SchemaCommit, SchemaVersion, Sequence, Served, Snapshot, Transaction,
+};

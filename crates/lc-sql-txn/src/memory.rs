@@ -1,6 +1,7 @@
 //! A database in memory, for tests and fuzzing. Each key has a list of its versions.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -31,6 +32,7 @@ struct Maps {
     refusals: BTreeMap<Partition, u32>,
     number: u64,
     schema: u64,
+    descriptors_read: AtomicUsize,
     overlay_changed: u64,
     pin: Arc<()>,
     /// The earlier versions that may be in use.
@@ -58,6 +60,11 @@ impl MemoryStorage {
     /// Sets the result of [`Storage::is_short_of_space`]. Writes are accepted all the same.
     pub fn set_short_of_space(&self, is_short: bool) {
         self.0.write().is_short_of_space = is_short;
+    }
+
+    /// The number of descriptors that were read since the last call.
+    pub fn take_descriptors_read(&self) -> usize {
+        self.0.read().descriptors_read.swap(0, Ordering::Relaxed)
     }
 
     /// Begins a new term, as a failover does.
@@ -103,6 +110,12 @@ impl Maps {
             if values.is_empty() {
                 map.remove(&key);
             }
+        }
+    }
+
+    fn count_reads(&self, storage: StorageId, keys: usize) {
+        if storage == StorageId::SCHEMA {
+            self.descriptors_read.fetch_add(keys, Ordering::Relaxed);
         }
     }
 
@@ -176,7 +189,9 @@ impl Storage for MemoryStorage {
     }
 
     fn get(&mut self, at: At, storage: StorageId, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        Ok(self.0.read().maps.get(&storage).and_then(|map| visible(map.get(key)?, at).cloned()))
+        let maps = self.0.read();
+        maps.count_reads(storage, 1);
+        Ok(maps.maps.get(&storage).and_then(|map| visible(map.get(key)?, at).cloned()))
     }
 
     fn scan(
@@ -187,12 +202,14 @@ impl Storage for MemoryStorage {
         direction: Direction,
         page: &mut Page,
     ) -> Result<(), Fault> {
-        for (key, values) in direction.order(self.0.read().range(storage, range)) {
+        let maps = self.0.read();
+        for (key, values) in direction.order(maps.range(storage, range)) {
             if visible(values, at).is_some_and(|value| !page.push(key, value)) {
                 page.stop_after(key, direction);
                 break;
             }
         }
+        maps.count_reads(storage, page.len());
         Ok(())
     }
 

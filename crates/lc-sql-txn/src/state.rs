@@ -9,11 +9,15 @@ use crate::{Change, LockName, Partition, StorageId};
 pub(crate) const COMMIT: u8 = b'c';
 pub(crate) const GARBAGE: u8 = b'g';
 pub(crate) const ID_COUNTER: u8 = b'i';
+pub(crate) const SCHEMA_LIST: u8 = b'l';
 pub(crate) const SEQUENCE_MOVE: u8 = b'm';
 pub(crate) const SEQUENCE: u8 = b's';
 
+/// The entry that has last written this record has last changed the schema.
+pub(crate) const LAST_DDL: &[u8] = b"d";
+
 /// The first byte of each value.
-const FORMAT: u8 = 1;
+pub(crate) const FORMAT: u8 = 1;
 /// The value under a [`GARBAGE`] key.
 pub(crate) const MARKER: &[u8] = &[FORMAT];
 

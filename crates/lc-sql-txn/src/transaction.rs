@@ -14,6 +14,7 @@ mod reads;
 mod remote;
 mod remote_locks;
 mod scan;
+mod schema_changes;
 mod serializable;
 mod session_locks;
 mod snapshots;
@@ -51,6 +52,8 @@ pub use counters::Sequence;
 pub use participant::Served;
 pub use read_locks::ReadLock;
 pub use scan::Scan;
+pub use schema_changes::SchemaCommit;
+pub(crate) use schema_changes::SchemaWriters;
 pub use snapshots::{SchemaVersion, Snapshot};
 
 /// What a transaction sees of concurrent ones.

@@ -56,7 +56,7 @@ pub(crate) use routine::{find_changeable as find_routine, set_public};
 
 use crate::access;
 use crate::context::Context;
-use crate::schema::Object;
+use crate::schema::{Object, written_since};
 use crate::state::Use;
 
 /// `None` is the current user.
@@ -68,6 +68,7 @@ fn named_owner(cx: &Context, name: &lc_sql_syntax::ast::RoleName) -> Option<Stri
 pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
     lookup::refresh(cx)?;
     refuse_in_empty_template(cx)?;
+    let earlier_writes = cx.txn.schema_version(&cx.snapshot)?.own;
     let (verb, kind, outcome) = match ddl {
         Ddl::CreateSchema { name, if_not_exists, owner } => {
             let owner = named_owner(cx, owner);
@@ -131,8 +132,7 @@ pub(crate) fn execute(cx: &mut Context, ddl: &Ddl) -> Result<String> {
             return alter::comment(cx, *kind, name, member.as_deref(), text.clone()).map(|()| "COMMENT".to_owned());
         }
     };
-    outcome?;
-    placement::check_definitions(&cx.schema)?;
+    outcome.and_then(|()| placement::check_changed(&cx.schema, &written_since(cx.txn, earlier_writes)?))?;
     Ok(format!("{verb} {}", noun(kind).to_uppercase()))
 }
 
@@ -235,7 +235,7 @@ fn without_position(mut error: Error) -> Error {
 
 /// An earlier release let users create a database of this name, so one that has objects stays usable.
 fn refuse_in_empty_template(cx: &Context) -> Result<()> {
-    if cx.session.database.name == crate::EMPTY_TEMPLATE && cx.schema.objects().count() <= 1 {
+    if cx.session.database.name == crate::EMPTY_TEMPLATE && cx.schema.objects().len() <= 1 {
         let hint = "Create another database, and name it in CREATE DATABASE ... TEMPLATE.";
         return Err(lc_sql_types::Error::unsupported("a change of template1").with_hint(hint));
     }

@@ -95,14 +95,14 @@ pub(crate) fn default_lists(cx: &Context) -> BTreeMap<(String, Oid, char), Vec<(
 
 /// The grants on dropped objects, once the role needs their space. Until then, a restore brings an object back with them.
 pub(crate) fn obsolete(cx: &Context, directory: &Directory, role: &str) -> Result<Grants> {
-    let is_full = directory.rules(role).is_some_and(|rules| rules.to_string().len() > KEPT_BYTES_MAX);
+    let Some(rules) = directory.rules(role).filter(|rules| rules.to_string().len() > KEPT_BYTES_MAX) else {
+        return Ok(Grants::default());
+    };
     let (current, mut found) =
         (Grants::database(&cx.session.database.name, cx.session.database.oid), Grants::default());
     let living: BTreeSet<_> =
         cx.schema.objects().map(|it| it.header().grant_id).chain([Securable::DATABASE.id]).collect();
-    for (database, id, held) in
-        directory.rules(role).filter(|_| is_full).into_iter().flat_map(|rules| rules.grants.iter())
-    {
+    for (database, id, held) in rules.grants.iter() {
         let is_gone = match database {
             Grants::CLUSTER => false,
             _ if database == current => {

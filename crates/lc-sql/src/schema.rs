@@ -8,20 +8,25 @@ mod descriptor;
 pub(crate) mod encoding;
 mod feed;
 mod invalid;
+mod lookups;
 pub(crate) mod operator_class;
 mod partitioning;
 mod regions;
 mod sql_functions;
 mod types;
+mod uses;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use bytes::Bytes;
+use lc_sql_txn::Partition;
 use lc_sql_types::{Fields, Result, error};
 use parking_lot::RwLock;
+use rpds::RedBlackTreeMapSync;
 
 use crate::opaque::Opaque;
+use lookups::{Group, Lookups};
 
 pub(crate) const PG_CATALOG: Oid = 11;
 /// The owner of the built-in objects.
@@ -29,7 +34,7 @@ pub(crate) const SYSTEM_OWNER: &str = "default";
 
 pub(crate) use bounds::{Bounds, KeyTest, Pruning};
 pub use cache::SchemaCache;
-pub(crate) use cache::SchemaReader;
+pub(crate) use cache::{SchemaReader, written_since};
 pub use cluster::{Cluster, PartitionPlan, PlanPart, RegionChange, RegionInfo};
 pub(crate) use code::{Aggregate, Body, Function, Parameter, ParsedBody, Policy, RowSecurity, Trigger};
 pub(crate) use descriptor::{
@@ -48,27 +53,18 @@ pub(crate) use types::{Composite, Declared, Domain, Extension, NamedCollation, S
 
 /// The namespace `public`.
 pub(crate) const PUBLIC: Oid = 2200;
+/// Begins the name of each temporary namespace.
+pub(crate) const TEMPORARY_PREFIX: &str = "pg_temp_";
 
 /// One version of a database's objects. It does not contain `pg_catalog` and `information_schema`.
 ///
-/// Versions share their unchanged descriptors, so `Arc::ptr_eq` tells whether a descriptor has changed.
+/// Versions share their maps and their unchanged descriptors. So a clone is cheap, and `Arc::ptr_eq` tells whether a
+/// descriptor has changed.
 #[derive(Clone, Default)]
 pub(crate) struct Schema {
-    objects: BTreeMap<Oid, Object>,
-    /// The stored form of each object, which shows the changed ones without decoding.
-    encoded: BTreeMap<Oid, Bytes>,
-    /// Relations by namespace and name. Namespaces themselves are under 0.
-    names: Names,
-    /// Enums and domains.
-    type_names: Names,
-    /// Functions, extensions, statistics and collations, of which several can have one name.
-    others: BTreeMap<Arc<str>, BTreeSet<Oid>>,
-    /// The table or view of each index, constraint, trigger and policy.
-    parts: BTreeMap<Oid, Oid>,
-    /// The parent and child tables of foreign keys.
-    references: BTreeSet<(Oid, Oid)>,
-    /// Partitioned tables, each with one of its partitions.
-    parents: BTreeSet<(Oid, Oid)>,
+    /// Each with its stored form, which shows the changed ones without decoding.
+    objects: RedBlackTreeMapSync<Oid, (Object, Bytes)>,
+    lookups: Lookups,
     pub derived: Derived,
 }
 
@@ -90,8 +86,6 @@ impl Clone for Derived {
 
 /// The hidden key of a row. An update keeps it, unless the row moves to another partition.
 pub(crate) type RowId = u64;
-
-type Names = BTreeMap<Oid, BTreeMap<Arc<str>, Oid>>;
 
 /// A row of `pg_class`.
 #[derive(Clone, Copy, Debug)]
@@ -137,17 +131,34 @@ impl Schema {
         self.objects().filter_map(|object| if let Object::Table(table) = object { Some(table) } else { None })
     }
 
-    /// In the order of their oids.
-    pub fn objects(&self) -> impl Iterator<Item = &Object> {
-        self.objects.values()
+    /// The tables that have maps in a partition of the database.
+    pub fn tables_in(&self, partition: Partition) -> impl Iterator<Item = &Arc<Table>> {
+        self.tables_of(Group::StoredIn(partition))
+    }
+
+    /// In the order of their oids. A statement that concerns only some objects uses a lookup instead.
+    pub fn objects(&self) -> impl DoubleEndedIterator<Item = &Object> + ExactSizeIterator {
+        self.objects.values().map(|(object, _)| object)
     }
 
     pub fn object(&self, oid: Oid) -> Option<&Object> {
-        self.objects.get(&oid)
+        self.objects.get(&oid).map(|(object, _)| object)
+    }
+
+    fn members(&self, group: Group) -> impl Iterator<Item = &Object> {
+        self.lookups.members(group).filter_map(|oid| self.object(oid))
+    }
+
+    fn tables_of(&self, group: Group) -> impl Iterator<Item = &Arc<Table>> {
+        self.lookups.members(group).filter_map(|oid| self.table(oid))
     }
 
     pub fn namespaces(&self) -> impl Iterator<Item = &Arc<Namespace>> {
-        self.names.get(&0).into_iter().flat_map(BTreeMap::values).filter_map(|oid| self.namespace(*oid))
+        self.lookups.namespaces("").filter_map(|oid| self.namespace(oid))
+    }
+
+    pub fn temporary_namespaces(&self) -> impl Iterator<Item = &Arc<Namespace>> {
+        self.lookups.namespaces(TEMPORARY_PREFIX).filter_map(|oid| self.namespace(oid)).filter(|it| it.temporary)
     }
 
     pub fn namespace(&self, oid: Oid) -> Option<&Arc<Namespace>> {
@@ -167,7 +178,7 @@ impl Schema {
     }
 
     pub fn relation(&self, oid: Oid) -> Option<Relation<'_>> {
-        match self.object(*self.parts.get(&oid).unwrap_or(&oid))? {
+        match self.object(self.owner_of_part(oid).unwrap_or(oid))? {
             Object::Table(table) if table.oid == oid => Some(Relation::Table(table)),
             Object::Table(table) => Some(Relation::Index(table, table.index(oid)?)),
             Object::View(view) => (view.oid == oid).then_some(Relation::View(view)),
@@ -178,18 +189,28 @@ impl Schema {
     }
 
     pub fn constraint(&self, oid: Oid) -> Option<(&Arc<Table>, &Constraint)> {
-        let table = self.table(*self.parts.get(&oid)?)?;
+        let table = self.table(self.owner_of_part(oid)?)?;
         Some((table, table.constraints.iter().find(|constraint| constraint.oid == oid)?))
     }
 
     pub fn trigger(&self, oid: Oid) -> Option<(&Object, &Trigger)> {
-        let object = self.object(*self.parts.get(&oid)?)?;
+        let object = self.object(self.owner_of_part(oid)?)?;
         Some((object, object.triggers().iter().find(|trigger| trigger.oid == oid)?))
     }
 
     /// The table or view that has an index, constraint, trigger or policy.
     pub fn owner_of_part(&self, oid: Oid) -> Option<Oid> {
-        self.parts.get(&oid).copied()
+        self.lookups.owner_of_part(oid)
+    }
+
+    /// The objects in a namespace that have a constraint, or a constraint trigger, of this name.
+    pub fn with_constraint(&self, namespace: Oid, name: &str) -> impl Iterator<Item = &Object> {
+        self.members(Group::WithConstraint(namespace, name.into()))
+    }
+
+    /// The stored functions, aggregates and procedures.
+    pub fn functions(&self) -> impl Iterator<Item = &Arc<Function>> {
+        self.lookups.members(Group::Functions).filter_map(|oid| self.function(oid))
     }
 
     pub fn function(&self, oid: Oid) -> Option<&Arc<Function>> {
@@ -202,7 +223,7 @@ impl Schema {
 
     /// The functions, extensions, statistics and collations of this name, in all namespaces.
     pub fn others_named(&self, name: &str) -> impl Iterator<Item = &Object> {
-        self.others.get(name).into_iter().flatten().filter_map(|oid| self.object(*oid))
+        self.members(Group::OthersNamed(name.into()))
     }
 
     pub fn functions_named(&self, name: &str) -> impl Iterator<Item = &Arc<Function>> {
@@ -213,8 +234,7 @@ impl Schema {
 
     /// Whether an extension is installed in this namespace.
     pub fn has_extension_in(&self, namespace: Oid) -> bool {
-        let mut others = self.others.values().flatten().filter_map(|oid| self.object(*oid));
-        others.any(|it| matches!(it, Object::Extension(it) if it.namespace == namespace))
+        self.members(Group::ExtensionsIn(namespace)).next().is_some()
     }
 
     pub fn extension(&self, name: &str) -> Option<&Arc<Extension>> {
@@ -223,37 +243,39 @@ impl Schema {
 
     /// The foreign keys that refer to a table, each with its own table.
     pub fn references_to(&self, parent: Oid) -> impl Iterator<Item = (&Arc<Table>, &Constraint, &ForeignKey)> {
-        let pairs = self.references.range((parent, 0)..=(parent, Oid::MAX));
-        let children = pairs.filter_map(|(_, child)| self.table(*child));
-        children
+        self.tables_of(Group::Referencing(parent))
             .flat_map(|child| child.foreign_keys().map(move |(constraint, key)| (child, constraint, key)))
             .filter(move |(_, _, key)| key.parent == parent)
     }
 
     pub fn find_namespace(&self, name: &str) -> Option<&Arc<Namespace>> {
-        self.namespace(*self.names.get(&0)?.get(name)?)
+        self.namespace(self.lookups.namespace(name)?)
     }
 
     pub fn relation_in(&self, namespace: Oid, name: &str) -> Option<Relation<'_>> {
-        self.relation(*self.names.get(&namespace)?.get(name)?)
+        self.relation(self.lookups.relation(namespace, name)?)
     }
 
     pub fn enum_in(&self, namespace: Oid, name: &str) -> Option<&Arc<Enum>> {
-        self.enum_type(*self.type_names.get(&namespace)?.get(name)?)
+        self.enum_type(self.lookups.user_type(namespace, name)?)
     }
 
-    /// Looks a name up in its namespace, or along the search path if it has none.
+    /// The relations of this name, in all namespaces.
+    pub fn relations_named(&self, name: &str) -> impl Iterator<Item = Relation<'_>> {
+        self.lookups.relations_named(name).filter_map(|oid| self.relation(oid))
+    }
+
     pub fn has_relation_named(&self, name: &str) -> bool {
-        self.namespaces().any(|namespace| self.relation_in(namespace.oid, name).is_some())
+        self.relations_named(name).next().is_some()
     }
 
     /// Whether a view of this name calls stored functions, itself or through other views.
     pub fn has_view_with_code(&self, name: &str) -> bool {
-        let named = self.namespaces().filter_map(|namespace| self.relation_in(namespace.oid, name));
-        let mut read = named.flat_map(|relation| with_sources(self, relation.oid()));
+        let mut read = self.relations_named(name).flat_map(|relation| with_sources(self, relation.oid()));
         read.any(|oid| matches!(self.object(oid), Some(Object::View(it)) if it.query.objects.iter().any(|it| self.function(*it).is_some())))
     }
 
+    /// Looks a name up in its namespace, or along the search path if it has none.
     pub fn find_relation(&self, path: &[String], namespace: Option<&str>, name: &str) -> Option<Relation<'_>> {
         self.search(path, namespace, |namespace| self.relation_in(namespace, name))
     }
@@ -275,62 +297,17 @@ impl Schema {
     /// Adds, replaces or removes an object. The changes of a transaction can be applied in any order.
     fn set(&mut self, oid: Oid, object: Option<(Object, Bytes)>) {
         self.derived = Default::default();
-        self.encoded.remove(&oid);
-        if let Some(old) = self.objects.remove(&oid) {
-            self.list(&old, false);
-        }
-        if let Some((new, encoded)) = object {
-            self.encoded.insert(oid, encoded);
-            self.list(&new, true);
-            self.objects.insert(oid, new);
+        let old = self.objects.get(&oid).map(|(old, _)| old);
+        self.lookups.replace(oid, old, object.as_ref().map(|(new, _)| new));
+        match object {
+            Some(new) => self.objects.insert_mut(oid, new),
+            None => _ = self.objects.remove_mut(&oid),
         }
     }
 
-    /// Adds an object to the lookup tables, or removes it from them.
-    fn list(&mut self, object: &Object, present: bool) {
-        let header = object.header();
-        let all = match object {
-            Object::Regions(_) => return,
-            Object::Function(_) | Object::Extension(_) | Object::Statistics(_) | Object::Collation(_) => {
-                let oids = self.others.entry(header.name.as_str().into()).or_default();
-                _ = if present { oids.insert(header.oid) } else { oids.remove(&header.oid) };
-                if oids.is_empty() {
-                    self.others.remove(&*header.name);
-                }
-                return;
-            }
-            Object::Enum(_) | Object::Domain(_) => &mut self.type_names,
-            _ => &mut self.names,
-        };
-        let names = all.entry(header.namespace).or_default();
-        let indexes = if let Object::Table(table) = object { &table.indexes[..] } else { &[] };
-        for (name, oid) in indexes.iter().map(|index| (&*index.name, index.oid)).chain([(&*header.name, header.oid)]) {
-            if present {
-                names.insert(name.into(), oid);
-            } else if names.get(name) == Some(&oid) {
-                names.remove(name);
-            }
-        }
-        if names.is_empty() {
-            all.remove(&header.namespace);
-        }
-        let checks = if let Object::Domain(domain) = object { &domain.checks[..] } else { &[] };
-        let members = object.triggers().iter().map(|it| it.oid).chain(object.policies().iter().map(|it| it.oid));
-        for part in members.chain(checks.iter().map(|it| it.oid)) {
-            _ = if present { self.parts.insert(part, header.oid) } else { self.parts.remove(&part) };
-        }
-        let Object::Table(table) = object else { return };
-        let parts = indexes.iter().map(|index| index.oid).chain(table.constraints.iter().map(|it| it.oid));
-        let references = table.foreign_keys().map(|(_, key)| (key.parent, table.oid));
-        if present {
-            self.parts.extend(parts.map(|part| (part, table.oid)));
-            self.references.extend(references);
-            self.parents.extend(table.parent().map(|parent| (parent, table.oid)));
-        } else {
-            parts.for_each(|part| _ = self.parts.remove(&part));
-            references.for_each(|pair| _ = self.references.remove(&pair));
-            table.parent().into_iter().for_each(|parent| _ = self.parents.remove(&(parent, table.oid)));
-        }
+    /// The stored form of an object.
+    fn encoded(&self, oid: Oid) -> Option<&Bytes> {
+        self.objects.get(&oid).map(|(_, encoded)| encoded)
     }
 }
 

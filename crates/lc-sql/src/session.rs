@@ -121,6 +121,9 @@ impl Session {
         self.end_statement(None);
         let changes = self.state.settings.take_changes();
         self.state.process.set_timeout(None);
+        if self.status() == Status::Idle {
+            self.state.schemas.release();
+        }
         let mut activity = self.state.process.activity.lock();
         activity.transaction_micros = (self.status() != Status::Idle).then_some(self.state.transaction_micros);
         activity.state = match self.status() {

@@ -79,7 +79,7 @@ pub(crate) use router::router;
 pub(crate) use row_lock::{RowLock, lock_row, require_unchanged, update_mode};
 pub(crate) use row_version::row_version;
 pub(crate) use rules::{Rules, bind as bind_stored, bind_default, rules};
-pub(crate) use stale::{format_of, invalidate, must_invalidate};
+pub(crate) use stale::{format_of, invalidate, may_need_repair, must_invalidate};
 pub(crate) use task::run_task;
 pub(crate) use text_hashes::{calls_text_hash, move_misplaced_rows};
 pub(crate) use triggers::{fire_after_statement, fire_for_statement};

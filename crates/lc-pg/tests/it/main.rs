@@ -6,3 +6,4 @@ mod descriptors;
 mod encodings;
 #[path = "../../../../tests/golden_file.rs"]
 mod golden_file;
+mod schema_versions;

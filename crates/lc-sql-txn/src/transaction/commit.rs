@@ -11,8 +11,8 @@ use crate::fault::not_serializable;
 use crate::read_set::Footprint;
 use crate::state::{self, CommitRecord};
 use crate::{
-    CommitId, Direction, Fault, Freshness, KeyRange, LockMode, LockWait, Partition, Partitions, StorageId, Wanted,
-    Write,
+    Change, CommitId, Direction, Fault, Freshness, KeyRange, LockMode, LockWait, Partition, Partitions, StorageId,
+    Wanted, Write,
 };
 
 impl Transaction {
@@ -105,7 +105,8 @@ impl Transaction {
             let silent = self.commit_anchored(anchor, &changes, if is_ddl { others } else { written - anchor })?;
             return super::two_phase::require_confirmed(silent & written);
         } else if is_ddl || self.isolation() != Isolation::ReadCommitted || !staged.is_empty() {
-            return self.access(|storage| primary.write(&mut **storage, Write::Commit(&changes)));
+            let write = |all: &[Change<'_>]| primary.write(&mut **self.storage.borrow_mut(), Write::Commit(all));
+            return self.write_with_schema_list(&primary, &changes, write).map_err(|fault| self.report(fault));
         }
         let pass_locks_on = || primary.locks.lock().begin_commit_wait(self.owner);
         let outcome = self.access(|storage| primary.write(&mut **storage, Write::Announced(&changes, &pass_locks_on)));

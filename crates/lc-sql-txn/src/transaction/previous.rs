@@ -46,7 +46,7 @@ impl Transaction {
     pub(super) fn pack_previous(&self) {
         let mut buffer = self.buffer.borrow_mut();
         if buffer.map(StorageId::SCHEMA).is_some() {
-            buffer.write(state::change(Partition::MAIN, LAST_DDL, Some(state::MARKER)));
+            buffer.write(state::change(Partition::MAIN, state::LAST_DDL, Some(state::MARKER)));
         }
         let is_notes = |id: &StorageId| id.in_partition(Partition::MAIN) == StorageId::PREVIOUS;
         for storage in buffer.storages().filter(is_notes).collect::<Vec<_>>() {
@@ -65,5 +65,3 @@ impl Transaction {
 }
 
 const FORMAT: u8 = 1;
-/// The entry that has last written this record has last changed the schema.
-const LAST_DDL: &[u8] = b"d";

@@ -208,6 +208,11 @@ impl Transaction {
         snapshot.0.as_ref().map_or(Snapshot::latest(), |it| self.snapshot_of(it.version.clone(), it.is_current))
     }
 
+    /// The same snapshot, unless it is [`Snapshot::latest`]: then one of the present schema.
+    pub fn with_fixed_schema(&self, snapshot: &Snapshot) -> Result<Snapshot> {
+        if snapshot.0.is_some() { Ok(snapshot.clone()) } else { self.current_in(Partitions::NONE) }
+    }
+
     /// The version of `snapshot`, with only the own writes that `earlier` shows.
     pub fn with_writes_of(&self, snapshot: &Snapshot, earlier: &Snapshot) -> Snapshot {
         let (position, moment) = (earlier.position(), snapshot.0.as_deref());

@@ -67,9 +67,11 @@ impl Transaction {
             others.iter().for_each(|partition| _ = self.start_finish(partition, &attempt, false));
             return Err(self.report_participant(fault));
         }
-        // This removes nothing, but makes the entry a write of the anchor's table.
-        let changes = [&[record(anchor, &attempt, None)], changes].concat();
-        let outcome = primary.write(&mut **self.storage.borrow_mut(), Write::Anchored(&changes));
+        let outcome = self.write_with_schema_list(&primary, changes, |changes| {
+            // This removes nothing, but makes the entry a write of the anchor's table.
+            let changes = [&[record(anchor, &attempt, None)], changes].concat();
+            primary.write(&mut **self.storage.borrow_mut(), Write::Anchored(&changes))
+        });
         let mut silent = Partitions::NONE;
         if !matches!(outcome, Err(Fault { primary: Some(PrimaryFault::OutcomeUnknown), .. })) {
             self.progress.borrow_mut().is_committed = outcome.is_ok();

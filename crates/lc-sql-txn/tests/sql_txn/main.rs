@@ -5,6 +5,7 @@ mod large;
 mod locks;
 mod partitions;
 mod reads;
+mod schema_changes;
 mod serial_order;
 
 use std::sync::Arc;

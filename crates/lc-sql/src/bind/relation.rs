@@ -129,7 +129,13 @@ impl Binder<'_, '_> {
         let first = self.allocate(table.columns.len());
         let node = match table.view() {
             None => Node::new(
-                Step::System(Box::new(SystemScan { table, alias: alias.to_owned(), first, key: None })),
+                Step::System(Box::new(SystemScan {
+                    table,
+                    alias: alias.to_owned(),
+                    first,
+                    key: None,
+                    namespace: None,
+                })),
                 vec![],
             ),
             Some(view) => {

@@ -163,7 +163,8 @@ pub(super) fn default(cx: &mut Context, column: &Column, expr: Option<&Expr>) ->
         return Ok(ColumnDefault::Null);
     };
     let found = RowExpr::bind(cx, expr, None, Clause::Default, None)?.ty();
-    if !matches!(expr.kind, ExprKind::Literal(Literal::String(_))) && !can_cast(found, column.ty, Coercion::Assignment)
+    if !matches!(expr.kind, ExprKind::Literal(Literal::String(_) | Literal::Null))
+        && !can_cast(found, column.ty, Coercion::Assignment)
     {
         let (name, ty, found) = (&column.name, column.ty.display(cx), found.display(cx));
         bail!(DATATYPE_MISMATCH, "column \"{name}\" is of type {ty} but default expression is of type {found}");
@@ -224,7 +225,8 @@ pub(super) fn fill_last(cx: &mut Context, mut table: Table) -> Result<()> {
 
 /// A view expands its `*` each time that it is read.
 fn is_seen_by_view(cx: &Context, table: &Table, id: ColumnId) -> bool {
-    cx.schema.objects().filter_map(Object::view_query).any(|view| view.source_name(table.oid, id).is_some())
+    let mut views = cx.schema.users_of(table.oid).filter_map(Object::view_query);
+    views.any(|view| view.source_name(table.oid, id).is_some())
 }
 
 /// `ALTER COLUMN`, except for a change of the type.

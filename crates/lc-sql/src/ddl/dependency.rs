@@ -36,11 +36,15 @@ pub(super) struct Edge {
     pub automatic: bool,
 }
 
-/// All dependencies of a schema.
+/// The dependencies of a schema. It adds those of an object when a question first concerns it.
 pub(super) struct Graph<'a> {
     schema: &'a Schema,
     /// By the object that is depended on.
     edges: BTreeMap<Oid, Vec<Edge>>,
+    /// The dependents whose edges were added.
+    added: BTreeSet<Oid>,
+    /// The objects all of whose dependents were added.
+    complete: BTreeSet<Oid>,
 }
 
 impl Item {
@@ -102,52 +106,75 @@ impl Item {
 
 impl<'a> Graph<'a> {
     pub fn new(schema: &'a Schema) -> Self {
-        let mut graph = Self { schema, edges: BTreeMap::new() };
-        for object in schema.objects() {
-            let whole = Item::whole(object.header().oid);
-            graph.add(whole, false, [Item::whole(object.header().namespace)]);
-            match object {
-                Object::Table(table) => {
-                    graph.add_table(table);
-                    graph.add_partitioning(table);
-                }
-                Object::View(view) => {
-                    graph.add_query(whole, view);
-                    view.columns.iter().for_each(|column| graph.add_type(whole, column));
-                }
-                Object::Composite(it) => {
-                    it.columns.iter().for_each(|column| graph.add_type(Item::column(it.oid, column.id), column))
-                }
-                Object::Domain(domain) => {
-                    graph.add_type(whole, &domain.value);
-                    domain.value.expression().into_iter().for_each(|it| graph.add_objects(whole, &it.objects));
-                    for check in &domain.checks {
-                        if let ConstraintKind::Check(it) = &check.kind {
-                            graph.add_objects(Item { part: Part::Constraint(check.oid), ..whole }, &it.objects);
-                        }
+        Self { schema, edges: BTreeMap::new(), added: BTreeSet::new(), complete: BTreeSet::new() }
+    }
+
+    /// Adds the edges of all objects that may depend on this one.
+    fn add_dependents_of(&mut self, oid: Oid) {
+        let schema = self.schema;
+        let candidates: Vec<Oid> = match schema.object(oid) {
+            // Descriptors name its types and operator classes without its oid.
+            Some(Object::Extension(_)) => schema.objects().map(|object| object.header().oid).collect(),
+            _ => {
+                let indexes = schema.table(oid).into_iter().flat_map(|table| &table.indexes).map(|index| index.oid);
+                let users = indexes.chain([oid]).flat_map(|oid| schema.users_of(oid)).map(|user| user.header().oid);
+                let children = schema.references_to_rows(oid).map(|(child, ..)| child).chain(schema.partitions_of(oid));
+                users.chain(children.map(|child| child.oid)).chain([oid]).collect()
+            }
+        };
+        for object in candidates.into_iter().filter_map(|oid| schema.object(oid)) {
+            if self.added.insert(object.header().oid) {
+                self.add_object(object);
+            }
+        }
+        // Messages list the dependents in this order.
+        self.edges.entry(oid).or_default().sort_by_key(|edge| edge.dependent.object);
+    }
+
+    /// An edge is found only if `add_dependents_of` finds its dependent, so a new kind may need a line in `Object::uses`.
+    fn add_object(&mut self, object: &Object) {
+        let whole = Item::whole(object.header().oid);
+        self.add(whole, false, [Item::whole(object.header().namespace)]);
+        match object {
+            Object::Table(table) => {
+                self.add_table(table);
+                self.add_partitioning(table);
+            }
+            Object::View(view) => {
+                self.add_query(whole, view);
+                view.columns.iter().for_each(|column| self.add_type(whole, column));
+            }
+            Object::Composite(it) => {
+                it.columns.iter().for_each(|column| self.add_type(Item::column(it.oid, column.id), column))
+            }
+            Object::Domain(domain) => {
+                self.add_type(whole, &domain.value);
+                domain.value.expression().into_iter().for_each(|it| self.add_objects(whole, &it.objects));
+                for check in &domain.checks {
+                    if let ConstraintKind::Check(it) = &check.kind {
+                        self.add_objects(Item { part: Part::Constraint(check.oid), ..whole }, &it.objects);
                     }
                 }
-                Object::Function(function) => {
-                    graph.add_objects(whole, &function.needs());
-                    graph.add(
-                        whole,
-                        false,
-                        function.types().filter_map(|it| definition_of(schema, it.ty)).map(Item::whole),
-                    );
-                }
-                Object::Statistics(it) => graph.add(whole, true, [Item::whole(it.table)]),
-                Object::Sequence(sequence) => {
-                    graph.add(whole, true, sequence.owned_by.map(|(table, id)| Item::column(table, id)))
-                }
-                Object::Namespace(_)
-                | Object::Enum(_)
-                | Object::Regions(_)
-                | Object::Extension(_)
-                | Object::Collation(_) => {}
             }
-            graph.add_members(object);
+            Object::Function(function) => {
+                self.add_objects(whole, &function.needs());
+                self.add(
+                    whole,
+                    false,
+                    function.types().filter_map(|it| definition_of(self.schema, it.ty)).map(Item::whole),
+                );
+            }
+            Object::Statistics(it) => self.add(whole, true, [Item::whole(it.table)]),
+            Object::Sequence(sequence) => {
+                self.add(whole, true, sequence.owned_by.map(|(table, id)| Item::column(table, id)))
+            }
+            Object::Namespace(_)
+            | Object::Enum(_)
+            | Object::Regions(_)
+            | Object::Extension(_)
+            | Object::Collation(_) => {}
         }
-        graph
+        self.add_members(object);
     }
 
     fn add_members(&mut self, object: &Object) {
@@ -262,15 +289,16 @@ impl<'a> Graph<'a> {
     }
 
     /// The direct dependencies on an item or on its parts.
-    pub fn dependents(&self, item: Item) -> impl Iterator<Item = Edge> {
-        let edges = self.edges.get(&item.object).into_iter().flatten();
-        edges
-            .filter(move |edge| item.part == Part::Whole || edge.on == item)
-            .map(move |edge| Edge { on: item, ..*edge })
+    pub fn dependents(&mut self, item: Item) -> Vec<Edge> {
+        if self.complete.insert(item.object) {
+            self.add_dependents_of(item.object);
+        }
+        let edges = self.edges[&item.object].iter().filter(|edge| item.part == Part::Whole || edge.on == item);
+        edges.map(|edge| Edge { on: item, ..*edge }).collect()
     }
 
     /// Everything that is dropped with `targets`, and the dependencies among that which need `CASCADE`.
-    pub fn closure(&self, targets: &[Item]) -> (BTreeSet<Item>, Vec<Edge>) {
+    pub fn closure(mut self, targets: &[Item]) -> (BTreeSet<Item>, Vec<Edge>) {
         let (mut dropped, mut pending): (BTreeSet<_>, _) = (targets.iter().copied().collect(), targets.to_vec());
         let (mut expected, mut cascades) = (dropped.clone(), Vec::new());
         while let Some(item) = pending.pop() {

@@ -164,7 +164,7 @@ pub(super) fn relocate(cx: &mut Context, old: &Table, locality: Locality, change
     let mut table = old.clone();
     assign(cx, &mut table, locality)?;
     save(cx, table.clone())?;
-    placement::check_definitions(&cx.schema)?;
+    placement::check_changed(&cx.schema, &[table.oid].into())?;
     cx.session.moved_into |= table.partitions - Partition::MAIN - Partition::GLOBAL;
     cx.session.moved_tables.insert(table.created_ms);
     rewrite(cx, old, &mut table, changes)?;

@@ -124,7 +124,7 @@ pub(super) fn for_relation(cx: &mut Context, table: &Table, columns: &str, suffi
 /// Generates a name that no constraint in the namespace of a stored table has.
 pub(super) fn for_constraint(schema: &Schema, table: &Table, columns: &str, suffix: &str) -> String {
     let is_used = |name: &str| {
-        let neighbours = schema.objects().filter(|it| it.header().namespace == table.namespace);
+        let neighbours = schema.with_constraint(table.namespace, name);
         neighbours.flat_map(Object::constraints).chain(&table.constraints).any(|it| it.name == name)
     };
     (0..)

@@ -12,7 +12,7 @@ use super::drop::drop_quietly;
 use super::{lookup, names, rights, save, skip_duplicate};
 use crate::access::Privileges;
 use crate::context::Context;
-use crate::schema::{Header, Namespace, Oid, is_temporary};
+use crate::schema::{Header, Namespace, Oid, TEMPORARY_PREFIX, is_temporary};
 
 pub(super) fn create(cx: &mut Context, name: &str, if_not_exists: bool, owner: Option<&str>) -> Result<()> {
     rights::require_in_database(cx, Privileges::CREATE, "schemas")?;
@@ -89,7 +89,7 @@ fn own_temporary(cx: &mut Context) -> Result<Oid> {
     let mut header = names::header(cx, 0, "")?;
     let oid = header.oid;
     // The name outlives a rollback of the namespace.
-    header.name = cx.session.temporary.clone().unwrap_or_else(|| format!("pg_temp_{oid}"));
+    header.name = cx.session.temporary.clone().unwrap_or_else(|| format!("{TEMPORARY_PREFIX}{oid}"));
     cx.txn.lock_for_session(names::lock_name(0, &header.name), LockMode::Exclusive, LockWait::Wait)?;
     cx.session.temporary = Some(header.name.clone());
     cx.session.add_temporary_to_path();
@@ -98,7 +98,7 @@ fn own_temporary(cx: &mut Context) -> Result<Oid> {
 }
 
 fn drop_abandoned(cx: &mut Context) -> Result<()> {
-    for namespace in cx.schema.clone().namespaces().filter(|namespace| namespace.temporary) {
+    for namespace in cx.schema.clone().temporary_namespaces() {
         if cx.txn.lock(names::lock_name(0, &namespace.name), LockMode::Exclusive, LockWait::NoWait)? {
             drop_quietly(cx, Item::whole(namespace.oid))?;
         }

@@ -1,16 +1,37 @@
 //! The rules that keep constraints from sending restricted values to other regions.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use lc_sql_txn::Partition;
 use lc_sql_types::{Result, error};
 
 use crate::context::Context;
-use crate::schema::{Oid, REGION_TYPE, Regions, Schema, Table};
+use crate::schema::{Oid, REGION_TYPE, REGIONS, Regions, Schema, Table};
 use crate::table::validate_constraint;
 
-/// Every statement that changes the schema ends with this check.
+/// Every statement that changes the schema ends with this check of the objects that it has written.
+pub(super) fn check_changed(schema: &Schema, changed: &BTreeSet<Oid>) -> Result<()> {
+    match schema.regions() {
+        None => Ok(()),
+        Some(_) if changed.contains(&REGIONS) => check_definitions(schema),
+        Some(regions) => check_tables(schema, regions, with_children(schema, changed)),
+    }
+}
+
+/// Checks all tables, after a change of the regions.
 pub(super) fn check_definitions(schema: &Schema) -> Result<()> {
-    let Some(regions) = schema.regions() else { return Ok(()) };
-    for table in schema.tables() {
+    schema.regions().map_or(Ok(()), |regions| check_tables(schema, regions, schema.tables()))
+}
+
+/// The tables among some objects, and those whose foreign keys refer to their rows.
+fn with_children<'a>(schema: &'a Schema, oids: &BTreeSet<Oid>) -> impl Iterator<Item = &'a Arc<Table>> {
+    let children = oids.iter().flat_map(|oid| schema.references_to_rows(*oid)).map(|(child, ..)| child.oid);
+    BTreeSet::from_iter(children.chain(oids.iter().copied())).into_iter().filter_map(|oid| schema.table(oid))
+}
+
+fn check_tables<'a>(schema: &Schema, regions: &Regions, tables: impl Iterator<Item = &'a Arc<Table>>) -> Result<()> {
+    for table in tables {
         check_unique_keys(regions, table)?;
         for (constraint, key) in table.foreign_keys() {
             let Some(parent) = schema.table(key.parent).filter(|it| !it.is_partitioned() && !table.is_partitioned())
@@ -56,9 +77,9 @@ fn check_unique_keys(regions: &Regions, table: &Table) -> Result<()> {
 pub(super) fn check_references(cx: &mut Context, moved: &[Oid]) -> Result<()> {
     let schema = cx.schema.clone();
     let Some(regions) = schema.regions() else { return Ok(()) };
-    for child in schema.tables() {
+    for child in with_children(&schema, &moved.iter().copied().collect()) {
         for (constraint, key) in child.foreign_keys() {
-            let is_affected = |parent: &&std::sync::Arc<Table>| {
+            let is_affected = |parent: &&Arc<Table>| {
                 (moved.contains(&child.oid) || moved.contains(&parent.oid))
                     && pairs(child, parent).any(|(child, parent)| !regions.is_within(child, parent))
             };

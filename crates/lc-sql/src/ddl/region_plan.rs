@@ -157,7 +157,7 @@ impl RegionPlan {
             enforced: Default::default(),
         });
         new.enforced.clear();
-        new.zones.retain(|(_, partition)| cx.schema.tables().any(|table| table.partitions.contains(*partition)));
+        new.zones.retain(|(_, partition)| cx.schema.tables_in(*partition).next().is_some());
         Ok(Self { old, new, cluster: cluster(cx)?.regions(), steps: Vec::new() })
     }
 

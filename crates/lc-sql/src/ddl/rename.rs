@@ -16,9 +16,10 @@ use crate::schema::{Object, Oid, Table, find_column, is_temporary};
 pub(super) fn save_renamed(cx: &mut Context, object: Object) -> Result<()> {
     let oid = object.header().oid;
     let dependents = lookup::with_locks(cx, LockMode::AccessExclusive, |cx| {
-        let graph = Graph::new(&cx.schema);
-        let renamed = cx.schema.objects().map(Object::header).filter(|it| it.oid == oid || it.namespace == oid);
-        let edges = renamed.flat_map(|it| graph.dependents(Item::whole(it.oid))).filter(|edge| !edge.automatic);
+        let mut graph = Graph::new(&cx.schema);
+        let members = cx.schema.users_of(oid).map(Object::header).filter(|it| it.namespace == oid);
+        let renamed = members.map(|it| it.oid).chain([oid]);
+        let edges = renamed.flat_map(|oid| graph.dependents(Item::whole(oid))).filter(|edge| !edge.automatic);
         let dependents: BTreeSet<_> = edges.map(|edge| edge.dependent.object).collect();
         Ok((dependents.clone(), dependents.into_iter().collect()))
     })?;

@@ -84,10 +84,16 @@ fn require_unused(cx: &Context, table: &Table, column: &Column) -> Result<()> {
         table.triggers.iter().flat_map(|it| it.columns.iter().chain(it.condition.iter().flat_map(|it| &it.columns)));
     if of_triggers.any(|id| *id == column.id) {
         bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used in a trigger definition");
-    } else if cx.schema.objects().flat_map(Object::policies).flat_map(Policy::conditions).any(|it| is_read(it)) {
+    } else if cx
+        .schema
+        .users_of(table.oid)
+        .flat_map(Object::policies)
+        .flat_map(Policy::conditions)
+        .any(|it| is_read(it))
+    {
         bail!(FEATURE_NOT_SUPPORTED, "cannot alter type of a column used in a policy definition");
     }
-    for object in cx.schema.objects() {
+    for object in cx.schema.users_of(table.oid) {
         if let Some(view) = object.view_query()
             && is_read(view)
         {

@@ -204,7 +204,7 @@ pub(super) fn lock_owned(cx: &mut Context, table: Oid) -> Result<Vec<Oid>> {
             Object::Sequence(it) => it.owned_by.is_some_and(|(owner, _)| owner == table),
             _ => false,
         };
-        let oids: Vec<_> = cx.schema.objects().filter(is_owned).map(|object| object.header().oid).collect();
+        let oids: Vec<_> = cx.schema.users_of(table).filter(is_owned).map(|object| object.header().oid).collect();
         Ok((oids.clone(), oids))
     })
 }

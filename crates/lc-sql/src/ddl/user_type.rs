@@ -1,5 +1,6 @@
 //! Creates and changes composite types and domains.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lc_sql_syntax::ast::{self, AlterAction, ColumnAction, ColumnDef, CreateDomain, Expr, ExprKind, Name, ObjectKind};
@@ -67,6 +68,17 @@ fn contains(schema: &Schema, column: &Column, definition: Oid) -> bool {
     false
 }
 
+/// The tables with a column that [`contains`] a type, in the order of their oids.
+fn tables_containing(schema: &Schema, definition: Oid) -> impl Iterator<Item = &Arc<Table>> {
+    let (mut found, mut pending) = (BTreeSet::new(), vec![definition]);
+    while let Some(ty) = pending.pop() {
+        let has_type = |column: &Column| column.declared().named().definition() == Some(ty);
+        let users = schema.users_of(ty).filter(|user| user.columns().iter().any(has_type));
+        pending.extend(users.map(|user| user.header().oid).filter(|oid| found.insert(*oid)));
+    }
+    found.into_iter().filter_map(|oid| schema.table(oid))
+}
+
 /// Stored records keep the fields that they were written with, so their type cannot change.
 pub(super) fn check_row_type(schema: &Schema, new: &Object) -> Result<()> {
     let Header { oid, name, .. } = new.header();
@@ -76,7 +88,8 @@ pub(super) fn check_row_type(schema: &Schema, new: &Object) -> Result<()> {
     } else if new.columns().iter().any(|it| contains(schema, it, *oid)) {
         bail!(INVALID_TABLE_DEFINITION, "composite type {name} cannot be made a member of itself");
     }
-    let mut columns = schema.tables().flat_map(|table| table.columns.iter().map(move |column| (table, column)));
+    let mut columns =
+        tables_containing(schema, *oid).flat_map(|table| table.columns.iter().map(move |column| (table, column)));
     if let Some((table, column)) = columns.find(|(_, column)| contains(schema, column, *oid)) {
         bail!(
             FEATURE_NOT_SUPPORTED,
@@ -159,8 +172,7 @@ pub(super) fn alter_domain(cx: &mut Context, old: &Domain, action: &AlterAction)
     }
     // The lock also makes each later writer see the new constraint.
     let users = lookup::with_locks(cx, LockMode::Share, |cx| {
-        let uses = |table: &&Arc<Table>| table.columns.iter().any(|it| contains(&cx.schema, it, old.oid));
-        let oids = Vec::from_iter(cx.schema.tables().filter(uses).map(|it| it.oid));
+        let oids = Vec::from_iter(tables_containing(&cx.schema, old.oid).map(|it| it.oid));
         Ok((oids.clone(), oids))
     })?;
     let new = as_domain(table);

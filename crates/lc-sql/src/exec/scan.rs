@@ -262,11 +262,13 @@ impl SystemState {
         if starting {
             let mut rows = Vec::new();
             match &scan.key {
-                None => rows = scan.table.rows(m.cx, None)?,
+                None => rows = scan.table.rows(m.cx, None, None)?,
                 Some((position, probe)) => {
+                    let namespace = scan.namespace.as_ref().map(|name| m.eval(name)).transpose()?;
+                    let namespace = namespace.as_ref().and_then(|name| name.as_str().ok());
                     for value in choices(probe, m)? {
                         m.tick()?;
-                        rows.extend(scan.table.rows(m.cx, Some((*position, &value)))?);
+                        rows.extend(scan.table.rows(m.cx, Some((*position, &value)), namespace)?);
                     }
                 }
             }

@@ -294,6 +294,10 @@ impl Planner<'_, '_> {
             let probe = search.probe(&key).map(|(_, probe)| probe).filter(|probe| !matches!(probe, Probe::Null));
             Some((position, probe.or_else(|| exact_match(search.pattern(&key)?.1))?))
         });
+        scan.namespace = scan.key.as_ref().and_then(|(key, _)| {
+            let position = table.namespace_column(*key)?;
+            Some(search.compared(&Expr::slot(first + position, table.columns[position].1), Comparison::Eq)?.1)
+        });
         let read = match &scan.key {
             None => all,
             Some((_, Probe::Any(array))) => 3.0 * self.estimator.array_length(array),

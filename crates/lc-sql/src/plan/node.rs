@@ -147,6 +147,8 @@ pub(crate) struct SystemScan {
     pub alias: String,
     pub first: Slot,
     pub key: Option<(usize, Probe)>,
+    /// If the key is a relation's name, the name of its namespace. The filter has that condition too.
+    pub namespace: Option<Expr>,
 }
 
 /// Runs functions side by side for each input row, until all have ended.

@@ -101,7 +101,10 @@ impl Step {
                     }
                 }
             }
-            Step::System(scan) => all.extend(scan.key.as_mut().and_then(|(_, probe)| probe.expr())),
+            Step::System(scan) => {
+                all.extend(scan.key.as_mut().and_then(|(_, probe)| probe.expr()));
+                all.extend(scan.namespace.as_mut());
+            }
             Step::Cte { args: list, .. }
             | Step::Gate(list)
             | Step::Distinct(list)

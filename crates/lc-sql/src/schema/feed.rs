@@ -34,7 +34,8 @@ impl FeedTable {
         let mut schema = Schema::default();
         for encoded in descriptors.filter(|encoded| !encoded.is_empty()) {
             let object: Object = encoding::decode(encoded)?;
-            schema.set(object.header().oid, Some((object, encoded.clone())));
+            // A feed finds objects only by their oids, so it needs no lookups.
+            schema.objects.insert_mut(object.header().oid, (object, encoded.clone()));
         }
         let schema = Arc::new(schema);
         let permanent = schema.tables().filter(|it| schema.namespace(it.namespace).is_none_or(|it| !it.temporary));

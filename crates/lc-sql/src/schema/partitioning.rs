@@ -9,7 +9,7 @@ use lc_sql_syntax::ast::Strategy;
 use lc_sql_txn::Partitions;
 use lc_sql_types::Value;
 
-use super::{ColumnId, Constraint, Expression, ForeignKey, IndexKey, KeySource, Oid, Schema, Table};
+use super::{ColumnId, Constraint, Expression, ForeignKey, Group, IndexKey, KeySource, Oid, Schema, Table};
 
 /// `PARTITION BY`.
 #[derive(Clone, Debug, PartialEq)]
@@ -123,7 +123,7 @@ impl Table {
 impl Schema {
     /// The direct partitions of a table.
     pub fn partitions_of(&self, parent: Oid) -> impl Iterator<Item = &Arc<Table>> {
-        self.parents.range((parent, 0)..=(parent, Oid::MAX)).filter_map(|(_, partition)| self.table(*partition))
+        self.tables_of(Group::PartitionsOf(parent))
     }
 
     /// A table and all partitions below it, each after its parent. Empty for other objects.

@@ -105,12 +105,13 @@ impl Schema {
     }
 
     pub fn type_in(&self, namespace: Oid, name: &str) -> Option<Type> {
-        let find = |names: &super::Names| self.object(*names.get(&namespace)?.get(name)?)?.as_type();
+        let type_of = |oid: Option<Oid>| self.object(oid?)?.as_type();
         let of_extension = || {
             let ty = Type::from_name(name).filter(|ty| !ty.is_array())?;
             self.extension(ty.extension()?).filter(|it| it.namespace == namespace).map(|_| ty)
         };
-        find(&self.type_names).or_else(|| find(&self.names)).or_else(of_extension)
+        let of_relation = || type_of(self.lookups.relation(namespace, name));
+        type_of(self.lookups.user_type(namespace, name)).or_else(of_relation).or_else(of_extension)
     }
 
     /// Any type, also a built-in one.

@@ -118,6 +118,7 @@ impl Session {
             // The purge may have begun during a long commit. The rows are erased, whether this fails or not.
             _ = self.schedule_purge();
             self.end_transaction(true);
+            self.state.schemas.share_commit(&self.txn);
             self.txn.fold_last_commit();
         } else {
             self.rollback();

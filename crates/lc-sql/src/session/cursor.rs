@@ -194,7 +194,7 @@ impl Session {
         else {
             return Ok(());
         };
-        let scope = Scope { snapshot: Snapshot::latest(), schema: self.state.schemas.last().clone() };
+        let scope = Scope { snapshot: Snapshot::latest(), schema: self.state.schemas.last() };
         let cursor =
             Box::new(Cursor { stored: rows, position, is_scrollable: !is_forward_only, ..Cursor::empty(scope) });
         let parsed = self.parse("")?.pop().ok_or_else(|| Error::internal("an empty text has no statement"))?;

@@ -18,7 +18,7 @@ impl Session {
     pub fn unusable_indexes(&mut self) -> Result<Vec<(u32, String)>> {
         self.in_own_transaction(|cx| {
             let (schema, format, mut found) = (cx.schema.clone(), cx.txn.format()?, Vec::new());
-            for table in schema.tables().filter(|table| !table.indexes.is_empty() || table.is_partitioned()) {
+            for table in schema.tables().filter(|table| table::may_need_repair(table)) {
                 let Some(namespace) = schema.namespace(table.namespace).filter(|it| !it.temporary) else { continue };
                 // A table whose definition this release cannot bind must not keep the others from being repaired.
                 let Ok(rules) = table::rules(cx, table) else { continue };

@@ -111,12 +111,12 @@ impl Session {
     /// Whether a text has only `BEGIN`, statements on settings, and queries that change no rows.
     pub fn text_only_reads(&self, text: &str) -> Result<bool> {
         let (script, _memory) = crate::parse::script(&self.state, text)?;
-        let may_write =
-            |name: &str| name == "pg_notify" || self.state.schemas.last().functions_named(name).next().is_some();
+        let schema = self.state.schemas.last();
+        let may_write = |name: &str| name == "pg_notify" || schema.functions_named(name).next().is_some();
         let is_known = |name: &str| crate::callable::Callable::named(name).next().is_some();
         let mut calls = script.tables.iter().flatten().filter_map(|name| name.strip_suffix("()"));
         // A view can call a function too.
-        let reads_views = script.tables.iter().flatten().any(|name| self.state.schemas.last().has_view_with_code(name));
+        let reads_views = script.tables.iter().flatten().any(|name| schema.has_view_with_code(name));
         let runs_code = reads_views || calls.any(|name| may_write(name) || !is_known(name));
         Ok(!runs_code
             && script.statements.iter().all(|(statement, _)| match statement {

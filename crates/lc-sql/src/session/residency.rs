@@ -85,16 +85,17 @@ impl Residency {
 
     /// A call, and a change of a table with triggers, reach the relations that the functions name.
     fn follow_functions(&mut self, schema: &Schema, session: &State) {
-        let functions =
-            schema.objects().filter_map(|it| schema.function(it.header().oid)).filter(|_| !self.occupied.is_empty());
-        for function in functions {
+        if self.occupied.is_empty() {
+            return;
+        }
+        for function in schema.functions() {
             let names = crate::stored::tables_of(schema, session, function);
             let [direct, linked] = [&self.relations, &self.linked].map(|known| {
                 names.iter().filter_map(|it| known.get(it)).flat_map(|it| it.iter()).collect::<Partitions>()
             });
             let fires = |object: &&Object| object.triggers().iter().any(|it| it.function == function.oid);
             for name in schema
-                .objects()
+                .users_of(function.oid)
                 .filter(fires)
                 .flat_map(|it| {
                     [it.header()].into_iter().chain(schema.with_ancestors(it.header().oid).map(|it| &it.header))
@@ -148,15 +149,15 @@ fn partitions_of(relations: &BTreeMap<String, Partitions>, statements: &[Parsed]
 
 /// The tables and views that have rows in some of these partitions.
 fn restricted_relations(schema: &Schema, partitions: Partitions) -> BTreeMap<Oid, Partitions> {
-    let mut pending: Vec<_> = schema.tables().map(|table| (table.oid, table.partitions & partitions)).collect();
-    let views: Vec<_> =
-        schema.objects().filter_map(|it| if let Object::View(it) = it { Some(it) } else { None }).collect();
+    let tables = partitions.iter().flat_map(|partition| schema.tables_in(partition));
+    let mut pending: Vec<_> = tables.map(|table| (table.oid, table.partitions & partitions)).collect();
     let mut found = BTreeMap::<Oid, Partitions>::new();
     while let Some((oid, partitions)) = pending.pop() {
         let known = found.get(&oid).copied().unwrap_or_default();
         if known | partitions != known {
             found.insert(oid, known | partitions);
-            let readers = views.iter().filter(|view| view.sources.iter().any(|source| source.relation == oid));
+            let views = schema.users_of(oid).filter_map(|it| if let Object::View(it) = it { Some(it) } else { None });
+            let readers = views.filter(|view| view.sources.iter().any(|source| source.relation == oid));
             pending.extend(readers.map(|view| (view.oid, partitions)));
             pending.extend(schema.table(oid).and_then(|table| table.parent()).map(|parent| (parent, partitions)));
         }
@@ -317,7 +318,7 @@ impl Session {
         if self.routing.regions.is_none() || !self.is_pinned() {
             return Reported::default();
         }
-        self.residency.follow(self.state.schemas.last(), &self.state);
+        self.residency.follow(&self.state.schemas.last(), &self.state);
         Reported {
             restricted: self.residency.relations_withheld_from(region),
             new: self.state.schemas.uncommitted_names(),

@@ -369,8 +369,8 @@ impl Session {
 
     /// The partitions that both this node and the client's region store, without the zones that have no tables.
     pub(super) fn readable_partitions(&self, schema: &Schema, regions: &Regions) -> Result<Partitions> {
-        let zones: Partitions = regions.zones.iter().map(|it| it.1).collect();
-        let unused = schema.tables().fold(zones, |left, table| left - table.partitions);
+        let zones = regions.zones.iter().map(|it| it.1);
+        let unused: Partitions = zones.filter(|zone| schema.tables_in(*zone).next().is_none()).collect();
         let readable = |partition| self.txn.place(partition).map(|it| it.is_readable.then_some(partition)).transpose();
         // The schema can reach a remote region before the catalogue names its new partitions.
         ((regions.partitions() - unused) & self.txn.partitions()?).iter().filter_map(readable).collect()

@@ -102,7 +102,7 @@ fn each_reached(schema: &Schema, session: &State, function: &Arc<Function>, mut 
         visit(&code);
         for name in &code.tables {
             let called = name.strip_suffix("()").into_iter().flat_map(|name| schema.functions_named(name));
-            let tables = schema.namespaces().filter_map(|it| schema.object(schema.relation_in(it.oid, name)?.oid()));
+            let tables = schema.relations_named(name).filter_map(|it| schema.object(it.oid()));
             let fired = tables.flat_map(|it| it.triggers()).filter_map(|it| schema.function(it.function));
             pending.extend(called.chain(fired).filter(|it| seen.insert(it.oid)));
         }

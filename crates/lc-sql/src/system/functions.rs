@@ -235,14 +235,15 @@ fn serial_sequence(cx: &mut Context, args: &[Value]) -> Result<Value> {
         bail!(UNDEFINED_COLUMN, "column \"{name}\" of relation \"{}\" does not exist", table.name());
     };
     let owner = Some((table.oid(), column.id));
-    let sequence = cx.schema.objects().find(|object| matches!(object, Object::Sequence(it) if it.owned_by == owner));
+    let mut users = cx.schema.users_of(table.oid());
+    let sequence = users.find(|object| matches!(object, Object::Sequence(it) if it.owned_by == owner));
     Ok(sequence.map(Object::header).map(|header| names::qualified(cx, header.namespace, &header.name)).into())
 }
 
 fn comment(cx: &Context, object: &Value, catalog: Option<&str>, column: &Value) -> Result<Value> {
     let catalog = catalog.map(|name| Value::from(table_named(name).map(|table| table.oid)));
     let comments = table_named("pg_description").ok_or_else(|| Error::internal("pg_description is missing"))?;
-    let found = comments.rows(cx, Some((0, object)))?.into_iter().find_map(|row| {
+    let found = comments.rows(cx, Some((0, object)), None)?.into_iter().find_map(|row| {
         let [_, class, part, text, _] = <[Value; 5]>::try_from(row).ok()?;
         (part == *column && catalog.as_ref().is_none_or(|catalog| *catalog == class)).then_some(text)
     });

@@ -203,7 +203,7 @@ pub(super) fn default_oid(table: &Table, column: ColumnId) -> Oid {
 
 /// The tables that can have a default with this oid, which lacks the top bits of theirs.
 pub(super) fn tables_of_default(schema: &Schema, oid: Oid) -> impl Iterator<Item = Oid> {
-    let last = schema.objects().last().map_or(0, |object| object.header().oid);
+    let last = schema.objects().next_back().map_or(0, |object| object.header().oid);
     (oid >> COLUMN_ID_BITS..=last).step_by(1 << (Oid::BITS - COLUMN_ID_BITS))
 }
 

@@ -12,10 +12,10 @@ use super::information_schema::{data_type, yes_or_no};
 use super::scan::{Rows, array, vector};
 use super::{definition, names, privileges, types};
 use crate::context::Context;
-use crate::schema::{Body, Expression, Function, Object, Oid, Parameter, Schema};
+use crate::schema::{Body, Expression, Function, Oid, Parameter, Schema};
 
 pub(super) fn all(schema: &Schema) -> impl Iterator<Item = &Arc<Function>> {
-    schema.objects().filter_map(|it| if let Object::Function(it) = it { Some(it) } else { None })
+    schema.functions()
 }
 
 pub(super) fn volatility_code(volatility: Volatility) -> &'static str {

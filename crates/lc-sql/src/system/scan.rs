@@ -108,7 +108,7 @@ impl RowSource for SystemTable {
     }
 
     fn estimated_rows(&self, schema: &Schema) -> usize {
-        let objects = schema.objects().size_hint().0 + TABLES.len();
+        let objects = schema.objects().len() + TABLES.len();
         match source(self.name) {
             Source::Relations(..) if matches!(self.name, "pg_attribute" | "columns") => 10 * objects,
             Source::Relations(..) | Source::Tables(..) | Source::Objects(..) => 2 * objects,
@@ -120,12 +120,23 @@ impl RowSource for SystemTable {
 }
 
 impl SystemTable {
-    /// All rows, or those with a value in a column.
-    pub fn rows(&self, cx: &Context, key: Option<(usize, &Value)>) -> Result<Vec<Vec<Value>>> {
+    /// The column with the namespace of the relation whose name is in a key column.
+    pub fn namespace_column(&self, key: usize) -> Option<usize> {
+        let name = match self.columns[key].0 {
+            "table_name" => "table_schema",
+            "tablename" | "viewname" | "sequencename" => "schemaname",
+            _ => return None,
+        };
+        self.columns.iter().position(|column| column.0 == name)
+    }
+
+    /// All rows, or those with a value in a column. With a value for its [`SystemTable::namespace_column`], the rows of
+    /// users' other namespaces are left out.
+    pub fn rows(&self, cx: &Context, key: Option<(usize, &Value)>, namespace: Option<&str>) -> Result<Vec<Vec<Value>>> {
         let (schema, source) = (&*cx.schema, source(self.name));
         let mut rows = Rows { cx, table: self, key, list: Vec::new(), memory: cx.reserve(), roles: OnceCell::new() };
         let oids = key.and_then(|(column, value)| {
-            candidates(schema, source.keys()[self.keys.iter().position(|&key| key == column)?].1, value)
+            candidates(schema, source.keys()[self.keys.iter().position(|&key| key == column)?].1, value, namespace)
         });
         let objects = || select(&oids, |oid| schema.object(oid), schema.objects());
         let is_shown = |oid| self.namespace != "information_schema" || is_visible(cx, oid, None);
@@ -161,7 +172,7 @@ fn select<T>(
 }
 
 /// None if the value does not narrow the scan.
-fn candidates(schema: &Schema, key: Key, value: &Value) -> Option<BTreeSet<Oid>> {
+fn candidates(schema: &Schema, key: Key, value: &Value, namespace: Option<&str>) -> Option<BTreeSet<Oid>> {
     let oid = if let Value::Int(oid) = value { *oid as Oid } else { 0 };
     Some(match key {
         _ if value.is_null() => BTreeSet::new(),
@@ -170,14 +181,17 @@ fn candidates(schema: &Schema, key: Key, value: &Value) -> Option<BTreeSet<Oid>>
         Key::Dependent => {
             let extensions = super::EXTENSIONS.iter().filter_map(|it| schema.extension(it.0)).map(|it| it.oid);
             let others = relations::tables_of_default(schema, oid).chain(Type::definitions_of(oid)).chain(extensions);
-            candidates(schema, Key::Part, value)?.into_iter().chain(others).collect()
+            candidates(schema, Key::Part, value, None)?.into_iter().chain(others).collect()
         }
         Key::Referenced if oid == 0 => return None,
         Key::Referenced => schema.references_to(oid).map(|(child, ..)| child.oid).collect(),
         Key::Name => {
             let name = value.as_str().ok()?;
-            let found = schema.namespaces().filter_map(|namespace| schema.relation_in(namespace.oid, name));
-            found.map(Relation::oid).chain(table_named(name).map(|table| table.oid)).collect()
+            let found = match namespace.map(|it| schema.find_namespace(it)) {
+                Some(namespace) => Vec::from_iter(namespace.and_then(|it| schema.relation_in(it.oid, name))),
+                None => schema.relations_named(name).collect(),
+            };
+            found.into_iter().map(Relation::oid).chain(table_named(name).map(|table| table.oid)).collect()
         }
     })
 }

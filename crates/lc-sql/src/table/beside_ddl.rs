@@ -3,7 +3,9 @@
 //! The entry with the schema belongs to the main partition, and every region must be able to keep all of it. So it cannot
 //! have restricted rows. New storage is filled before that entry, which then only points the table to it.
 
-use lc_sql_txn::{LockMode, LockName, Partition, StorageId};
+use std::collections::BTreeSet;
+
+use lc_sql_txn::{LockMode, LockName, Partition, Partitions, StorageId};
 use lc_sql_types::Result;
 
 use super::build::move_to_new_storage;
@@ -19,17 +21,17 @@ pub(crate) fn move_restricted_tables(cx: &mut Context, written: &[StorageId]) ->
     let schema = locked_schema(cx)?;
     let Some(regions) = schema.regions() else { return Ok(()) };
     cx.session.attempt = Default::default();
-    let mut moved = Vec::new();
-    for table in schema.tables() {
-        let is_written = |it: Partition| written.contains(&table.storage.in_partition(it));
-        if !table.partitions.iter().any(|it| regions.placement_of(it).is_some() && is_written(it)) {
-            continue;
-        } else if readable(cx, table.partitions)? != table.partitions
-            || row_count(cx.txn, table.storage, table.partitions)? > ROWS_MAX
-        {
-            return Ok(());
+    let restricted = written.iter().filter(|map| regions.placement_of(map.partition()).is_some());
+    let mut moved = BTreeSet::new();
+    for partition in restricted.map(|map| map.partition()).collect::<Partitions>().iter() {
+        for table in schema.tables_in(partition).filter(|it| written.contains(&it.storage.in_partition(partition))) {
+            if readable(cx, table.partitions)? != table.partitions
+                || row_count(cx.txn, table.storage, table.partitions)? > ROWS_MAX
+            {
+                return Ok(());
+            }
+            moved.insert(table.oid);
         }
-        moved.push(table.oid);
     }
     moved.into_iter().try_for_each(|oid| move_table(cx, oid))
 }

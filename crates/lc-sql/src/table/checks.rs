@@ -87,7 +87,8 @@ pub(crate) fn set_constraints(cx: &mut Context, names: &[Name], deferred: bool) 
     }
     for name in names {
         let found = cx.schema.search(cx.session.search_path(), name.schema.as_deref(), |namespace| {
-            let tables = cx.schema.tables().filter(|table| table.namespace == namespace);
+            let owners = cx.schema.with_constraint(namespace, &name.name);
+            let tables = owners.filter_map(|owner| cx.schema.table(owner.header().oid));
             let constraints = tables.filter_map(|table| {
                 let triggers = table.triggers.iter().filter(|it| it.name == name.name);
                 let mut triggers = triggers.filter_map(|it| Some((it.oid, it.deferral? != Deferral::NotDeferrable)));

@@ -140,11 +140,7 @@ impl IndexRules {
         let positions = index.keys.iter().map(|key| key.column().map_or(0, |id| table.position(id))).collect();
         let predicate = predicate.transpose()?;
         let mut rule_sets = stale::rule_sets(&cx.schema, keys.iter().chain([&predicate]).flatten());
-        rule_sets.extend(index.keys.iter().any(|key| key.order.is_linguistic()).then_some(RuleSet::Collations));
-        rule_sets.extend(index.keys.iter().any(|key| key.ty.base() == Type::CITEXT).then_some(RuleSet::Unicode));
-        rule_sets.extend(
-            index.keys.iter().any(|key| key.terms == Some(lc_sql_types::Terms::Trigrams)).then_some(RuleSet::Unicode),
-        );
+        rule_sets.extend(stale::rule_sets_of_keys(index));
         let others = index.exclusion.iter().enumerate().filter(|(_, symbol)| *symbol != "=");
         let operators = others.map(|(at, symbol)| Ok((at, resolve_operator(symbol, &[index.keys[at].ty; 2], cx)?)));
         Ok(Self {

@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use lc_sql_txn::{Format, LockMode, LockName, Partition, StorageId, Transaction};
-use lc_sql_types::{Collation, Error, Result, RuleSet, Value, error};
+use lc_sql_types::{Collation, Error, Result, RuleSet, Terms, Type, Value, error};
 
 use super::attempt::unbatched;
 use super::{Rules, calls_text_hash, is_local, is_unchanged, locked_schema, request_rerun};
 use crate::context::Context;
 use crate::expr::{Callee, Expr, Op, RowExpr};
-use crate::schema::{Index, Schema, Table};
+use crate::schema::{Index, IndexKey, Schema, Table};
 
 /// The rules on which the values of some expressions depend, also in the parts that are constant.
 pub(super) fn rule_sets<'a>(schema: &Schema, exprs: impl Iterator<Item = &'a RowExpr>) -> BTreeSet<RuleSet> {
@@ -26,6 +26,19 @@ pub(super) fn rule_sets<'a>(schema: &Schema, exprs: impl Iterator<Item = &'a Row
         })
     });
     all
+}
+
+/// The rules on which the stored form of an index's keys depends.
+pub(super) fn rule_sets_of_keys(index: &Index) -> BTreeSet<RuleSet> {
+    let folds_case = |key: &IndexKey| key.ty.base() == Type::CITEXT || key.terms == Some(Terms::Trigrams);
+    let collations = index.keys.iter().any(|key| key.order.is_linguistic()).then_some(RuleSet::Collations);
+    collations.into_iter().chain(index.keys.iter().any(folds_case).then_some(RuleSet::Unicode)).collect()
+}
+
+/// False if the descriptor shows that a table's indexes and partitions are in order, so that nothing need be bound.
+pub(crate) fn may_need_repair(table: &Table) -> bool {
+    let is_doubtful = |it: &Index| it.expressions().next().is_some() || !is_usable(it, &rule_sets_of_keys(it));
+    table.is_partitioned() || table.indexes.iter().any(is_doubtful)
 }
 
 fn own_collation(expr: &Expr) -> Collation {

@@ -15,7 +15,7 @@ use super::routed::ColumnOrder;
 use super::{RowId, Writer, check_interrupts_at, fetch, require_readable, router};
 use crate::context::Context;
 use crate::expr::{Expr, Op};
-use crate::schema::{Body, Function, Object, Schema, Table};
+use crate::schema::{Body, Function, Schema, Table};
 
 /// Whether an expression may call `hashtext`, also through stored functions.
 pub(crate) fn calls_text_hash(schema: &Schema, expr: &Expr) -> bool {
@@ -38,8 +38,7 @@ fn mentions_text_hash(schema: &Schema, function: &Function) -> bool {
         if text.contains("hashtext") {
             return true;
         }
-        let functions =
-            schema.objects().filter_map(|it| if let Object::Function(it) = it { Some(&**it) } else { None });
+        let functions = schema.functions().map(|it| &**it);
         pending.extend(functions.filter(|it| text.contains(&it.name.to_lowercase()) && seen.insert(it.oid)));
     }
     false

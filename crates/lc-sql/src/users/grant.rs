@@ -235,7 +235,7 @@ fn targets(cx: &Context, target: &GrantTarget) -> Result<Vec<Target>> {
         }
         GrantTarget::RoutinesIn(kind, names) => {
             let namespaces = names.iter().map(namespace).collect::<Result<BTreeSet<_>>>()?;
-            let all = cx.schema.objects().filter_map(|it| cx.schema.function(it.header().oid));
+            let all = cx.schema.functions();
             let of_kind =
                 all.filter(|it| *kind == ObjectKind::Routine || it.is_procedure == (*kind == ObjectKind::Procedure));
             of_kind.filter(|it| namespaces.contains(&it.namespace)).map(|it| it.oid).collect()

@@ -5,14 +5,14 @@ mod body;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use lc_sql_syntax::ast::Event;
+use lc_sql_syntax::ast::{Event, Timing};
 use lc_sql_txn::Partitions;
 use lc_sql_types::{Fields, Result, Type, Value, bail, common_type, error};
 
 pub(crate) use body::{TRIGGER_VARIABLES, anonymous, needs_of, tables_of};
 
 use crate::context::{Context, ObjectNames};
-use crate::schema::{Declared, Function, Table, Trigger};
+use crate::schema::{Declared, Function, Oid, Table, Trigger};
 use crate::state::{NESTING_BYTES_MAX, StatementEvent, StoredRows};
 
 const DEPTH_MAX: usize = 2000;
@@ -126,4 +126,17 @@ pub(crate) fn as_owner<T>(cx: &mut Context, table: &Table, work: impl FnOnce(&mu
         bail!(INSUFFICIENT_PRIVILEGE, "cannot fire deferred trigger within security-restricted operation");
     }
     outcome
+}
+
+impl Firing<'_> {
+    /// The variables `NEW` and `OLD`, each with its `tableoid`. As in PostgreSQL, that is 0 for a row that is not stored.
+    pub fn table_oids(&self) -> [(usize, Oid); 2] {
+        let (new, old) = match self.trigger.timing {
+            Timing::After => (self.table.oid, self.table.oid),
+            Timing::Before => (0, self.table.oid),
+            Timing::InsteadOf => (0, 0),
+        };
+        // They are the first of `TRIGGER_VARIABLES`, which follow `found`.
+        [(1, new), (2, old)]
+    }
 }

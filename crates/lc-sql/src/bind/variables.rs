@@ -1,8 +1,8 @@
 //! The names that a statement in stored code sees besides its columns. Each variable is a parameter of the plan.
 
 use lc_sql_syntax::ast::plpgsql::Conflict;
-use lc_sql_syntax::ast::{Name, VariableType};
-use lc_sql_types::{Result, SqlState, Type, bail, error};
+use lc_sql_syntax::ast::{IsTest, Name, VariableType};
+use lc_sql_types::{Result, SqlState, Type, Value, bail, error};
 
 use super::scope::{Range, SYSTEM_COLUMNS};
 use super::{Binder, Output, resolve_declared};
@@ -61,6 +61,14 @@ impl Binder<'_, '_> {
     }
 
     fn field_of_variable(&mut self, record: Expr, name: &str, field: &str) -> Result<Expr> {
+        if let (Op::Parameter(slot), "tableoid") = (&record.op, field)
+            && let Some(&table) = self.visible_names().and_then(|names| names.table_oids.get(slot))
+        {
+            // `IS NULL` would also hold for a row of NULLs.
+            let is_absent = Expr::boolean(Op::Is { test: IsTest::Unknown, negated: false }, vec![record]);
+            let (null, table) = (Expr::constant(Value::Null, Type::OID), Expr::constant(table, Type::OID));
+            return Ok(Expr::new(Op::Case, vec![is_absent, null, table], Type::OID));
+        }
         match self.fields_of(&record) {
             None => Err(error!(OBJECT_NOT_IN_PREREQUISITE_STATE, "record \"{name}\" is not assigned yet")
                 .with_detail("The tuple structure of a not-yet-assigned record is indeterminate.")),

@@ -66,6 +66,7 @@ impl<'a, 'c> Frame<'a, 'c> {
         if let Some(firing) = self.firing {
             let tables = [&firing.trigger.old_table, &firing.trigger.new_table].map(Clone::clone);
             names.transitions = (tables, firing.table.columns.clone());
+            names.table_oids = firing.table_oids().into();
         }
         let Some(scope) = scope else { return (Arc::new(names), Vec::new()) };
         names.variables = code

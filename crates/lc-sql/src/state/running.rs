@@ -92,6 +92,8 @@ pub(crate) struct Names {
     pub conflict: Conflict,
     /// The names of the old and the new transition table, and the columns of both.
     pub transitions: ([Option<String>; 2], Vec<Column>),
+    /// The `tableoid` of a trigger's `NEW` and `OLD`, by slot.
+    pub table_oids: BTreeMap<usize, Oid>,
 }
 
 pub(crate) struct Variable {

@@ -95,9 +95,15 @@ impl Attempt<'_> {
         self.target.unprotect().await?;
         // Triggers that fire for replicas must not exist while a later attempt can still apply changes.
         let (schema, last) = (&self.schema, self.missing_objects().to_vec());
-        let record = self.target.step(("switched", "false", "true"), async |target| {
+        let record = self.target.retrying(async |target| {
+            if State::read(target).await?.ok_or_else(State::conflict)?.has_switched {
+                return Ok(());
+            }
+            // With regions, a transaction must begin with its DDL.
+            let record = State::switch_record(target, schema).await?;
+            target.execute(&format!("BEGIN; {record}")).await?;
             objects::create(target, &last).await?;
-            State::record_switch(target, schema).await
+            target.execute(&format!("{}; COMMIT", State::assignment(&[("switched", "true")]))).await
         });
         record.await?;
         import.may_have_block.set(false);

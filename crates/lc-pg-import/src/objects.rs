@@ -65,7 +65,9 @@ impl Attempt<'_> {
 pub(crate) async fn refresh(target: &mut Target, all: &[Refresh<'_>], verified: &RefCell<Verified>) -> Result<()> {
     for Refresh { view, settings } in all {
         if is_materialized(target, &view.ident).await? {
-            let refreshed = target.execute(&format!("{settings}{REFRESH}{}", view.ident)).await;
+            let mut session = target.writer();
+            session.adopt(settings);
+            let refreshed = session.execute(&format!("{REFRESH}{}", view.ident)).await;
             refreshed.map_err(|error| error.about(&view.ident))?;
         }
         verified.borrow_mut().record(view);

@@ -53,25 +53,25 @@ impl Settings {
 
     /// The statements that make a session evaluate constraints as one of this role does at the source.
     pub fn for_writes(&self, role: &str) -> String {
-        self.statements("SET", role, |name| name.contains('.') || OF_EXPRESSIONS.contains(&name))
+        self.statements(role, |name| name.contains('.') || OF_EXPRESSIONS.contains(&name))
     }
 
-    /// The same for one transaction that fills a materialized view, which can also turn values into text.
+    /// The same for a session that fills a materialized view, which can also turn values into text.
     pub fn for_refresh(&self, role: &str) -> String {
         let is_wanted = |name: &str| name.contains('.') || OF_EXPRESSIONS.contains(&name) || OF_OUTPUT.contains(&name);
-        let defaults = OF_EXPRESSIONS.iter().map(|name| format!("SET LOCAL {name} TO DEFAULT;"));
-        defaults.collect::<String>() + &self.statements("SET LOCAL", role, is_wanted)
+        let defaults = OF_EXPRESSIONS.iter().map(|name| format!("SET {name} TO DEFAULT;"));
+        defaults.collect::<String>() + &self.statements(role, is_wanted)
     }
 
     /// The statement that makes a session print times as one with [`Settings::for_writes`] does.
     pub fn time_zone(&self, role: &str) -> String {
-        self.statements("SET", role, |name| name == "timezone")
+        self.statements(role, |name| name == "timezone")
     }
 
-    fn statements(&self, verb: &str, role: &str, is_wanted: impl Fn(&str) -> bool) -> String {
+    fn statements(&self, role: &str, is_wanted: impl Fn(&str) -> bool) -> String {
         let own = self.known().filter(|it| it.role.as_ref().is_none_or(|name| name == role) && is_wanted(&it.name));
         let latest = BTreeMap::from_iter(own.map(|it| (&it.name, it)));
-        latest.values().map(|it| format!("{verb} {};", it.assignment())).collect()
+        latest.values().map(|it| format!("SET {};", it.assignment())).collect()
     }
 
     fn known(&self) -> impl Iterator<Item = &Setting> {

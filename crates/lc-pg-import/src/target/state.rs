@@ -75,12 +75,13 @@ impl State {
         target.execute(&format!("DROP TABLE IF EXISTS lightcone_import.state; {schema}")).await
     }
 
-    /// Adds the tables to the record that outlives the import. It is a comment, which applications do not take for data.
-    pub async fn record_switch(target: &mut Connection, schema: &Schema) -> Result<()> {
+    /// The statement that adds the tables to the record which outlives the import. That is a comment, so that
+    /// applications do not take it for data.
+    pub async fn switch_record(target: &mut Connection, schema: &Schema) -> Result<String> {
         let mut tables = State::switched_tables(target).await?;
         tables.extend(schema.tables.iter().map(|table| table.name.clone()));
         let record = format!("Applications have switched to these imported tables:\n{}", serde_json::json!(tables));
-        target.execute(&format!("COMMENT ON SCHEMA lightcone_import IS {}", literal(&record))).await
+        Ok(format!("COMMENT ON SCHEMA lightcone_import IS {}", literal(&record)))
     }
 
     pub async fn switched_tables(target: &mut Connection) -> Result<BTreeSet<String>> {

@@ -49,8 +49,12 @@ impl Target {
     /// Runs the statements that the query returns. One that waits for a reader would hold up all others.
     async fn drop_all(&mut self, query: &str) -> Result<()> {
         for drops in self.retrying(async |connection| connection.column(query).await).await?.chunks(AT_ONCE) {
-            let dropped = self.execute(&format!("SET LOCAL lock_timeout = 1000; {}", drops.concat())).await;
-            dropped.map_err(|error| error.about("removing the import's triggers and indexes from the target"))?;
+            let dropped = self.retrying(async |connection| {
+                connection.execute("SET lock_timeout = 1000").await?;
+                connection.execute(&drops.concat()).await?;
+                connection.execute("SET lock_timeout = 0").await
+            });
+            dropped.await.map_err(|error| error.about("removing the import's triggers and indexes from the target"))?;
         }
         Ok(())
     }

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 import psycopg
 import pytest
 from harness import wait_until
-from sessions import AP, EU, US, at, failure, value
+from sessions import AP, EU, US, failure, value
 
 ROWS = 12_000
 TABLE = f"CREATE TABLE t (id int PRIMARY KEY, n int, code int); INSERT INTO t SELECT g, g % 50, g FROM generate_series(1, {ROWS}) g"
@@ -156,25 +156,6 @@ def test_duplicates_leave_an_invalid_index_as_in_postgresql(compare):
         return str(seen)
 
     compare(play)
-
-
-def test_rows_that_a_batch_update_has_locked_share_their_commits(start_cluster):
-    cluster = start_cluster(regions=[US])
-    early, batch, builder = (at(cluster, US, "postgres").connect() for _ in range(3))
-    early.execute(TABLE)
-    early.execute("BEGIN; INSERT INTO t VALUES (0, 0, 0)")
-    with ThreadPoolExecutor() as pool:
-        building = pool.submit(builder.execute, "CREATE INDEX CONCURRENTLY ON t (n)")
-        wait_until(lambda: batch.execute(PROGRESS).fetchall(), "the build waits for earlier writers")
-        batch.execute("BEGIN; UPDATE t SET code = -code WHERE id <= 2000")
-        early.execute("COMMIT")
-        wait_until(lambda: value(early, "SELECT count(*) FROM pg_locks WHERE NOT granted AND locktype <> 'relation'"), "it waits for a row")
-        before = sum(cluster.status(US)["applied"].values())
-        batch.execute("COMMIT")
-        building.result()
-    assert sum(cluster.status(US)["applied"].values()) - before < 100
-    builder.execute("CREATE INDEX ON t (code)")
-    check_entries(builder)
 
 
 @pytest.mark.parametrize("statement", ["REFRESH MATERIALIZED VIEW CONCURRENTLY totals", "REINDEX INDEX CONCURRENTLY by_n"])

@@ -237,6 +237,18 @@ def test_a_primary_that_is_cut_off_and_then_replaced_commits_nothing(start_clust
         assert value(at(cluster, US).connect(), "UPDATE t SET n = n + 1 RETURNING n") == 2
 
 
+def test_continuing_alone_on_both_sides_raises_an_alarm_on_both(start_cluster):
+    cluster = start_cluster(regions=[US, EU], options=NEARBY, keys="consistent")
+    cluster.fault("cut", US, EU)
+    for region in (US, EU):
+        wait_until(lambda it=region: "continue-alone" in cluster.run("alarms", node=it).stdout, "the link is down")
+    for region in (US, EU):
+        cluster.cli("region", "continue-alone", node=region)
+    cluster.fault("heal")
+    for region in (US, EU):
+        wait_until(lambda it=region: "two clusters" in cluster.run("alarms", node=it).stdout, "the split is reported")
+
+
 def test_one_of_two_regions_of_two_nodes_continues_alone(start_cluster):
     cluster = start_cluster(regions=[US, EU], nodes_per_region=2, options=NEARBY, keys="consistent")
     create_shop(at(cluster, US, "postgres")).close()

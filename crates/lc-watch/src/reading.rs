@@ -82,6 +82,8 @@ pub struct Reading {
     pub has_leader: bool,
     /// The warning about a removed node that still votes.
     pub removed_voter: Option<String>,
+    /// The warning that another node continues with a control plane of its own.
+    pub two_clusters: Option<String>,
     /// The data directory.
     pub data_dir: String,
     /// The error or stall because of which the disk takes no writes.

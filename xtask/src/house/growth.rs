@@ -5,7 +5,7 @@
 use super::Finding;
 
 const MEMBER_FUNCTIONS_MAX: usize = 754;
-const NODE_FUNCTIONS_MAX: usize = 916;
+const NODE_FUNCTIONS_MAX: usize = 917;
 const LOCKING_FILES_MAX: usize = 73;
 
 /// The sums over the files seen so far.

@@ -150,6 +150,11 @@ impl Node {
         uncounted_nodes(&self.control_plane.catalogue())
     }
 
+    /// A warning that another node continues with a control plane of its own, if it has lately said so.
+    pub fn two_clusters(&self) -> Option<String> {
+        self.control_plane.removal.apart(self.now())
+    }
+
     /// Why a table with `ack=in-sync` takes no writes until an unreachable node returns or an operator acts.
     pub fn why_no_copy(&self, table: &str) -> Option<String> {
         self.member.read().why_no_copy(table)

@@ -318,7 +318,7 @@ impl Node {
         });
         let (filling, diverged, repair) = self.of_records();
         let trouble = trouble(&snapshot, &diverged).or_else(|| self.bucket_outage());
-        let trouble = trouble.or_else(|| self.control_plane.removal.apart(self.now()));
+        let trouble = trouble.or_else(|| self.two_clusters());
         // Read before the other fields: they read the member, too, and a writer waiting between two nested reads would deadlock both.
         let staleness = self.member.read().staleness(self.now());
         let homes = self.homes_status(&snapshot);

@@ -14,6 +14,7 @@ pub(super) fn findings(reading: &Reading) -> Vec<Finding> {
         .chain(disks_of_peers(reading))
         .chain(temporary(reading))
         .chain(fewer_copies(reading))
+        .chain(two_clusters(reading))
         .chain(stranded(reading))
         .collect()
 }
@@ -69,6 +70,11 @@ fn fewer_copies(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
         let finding = Finding::new(Kind::FewerCopies, Severity::Warning, &it.node.to_string(), it.text.clone(), action);
         finding.after(if it.is_joining { JOINS_MS } else { 0 })
     })
+}
+
+fn two_clusters(reading: &Reading) -> Option<Finding> {
+    let action = "send all clients to one side now, because both accept writes: docs/operate/control-plane.md";
+    Some(Finding::new(Kind::Catalogue, Severity::Critical, "split", reading.two_clusters.clone()?, action))
 }
 
 fn stranded(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
@@ -136,6 +142,12 @@ mod tests {
     fn a_lock_is_an_alarm_once_it_has_outlasted_a_failover() {
         let after = |oldest_lock_ms| ids(&Reading { oldest_lock_ms, ..Reading::default() });
         assert_eq!((after(4000), after(10_000)), (Vec::new(), vec![("locks".to_owned(), 0)]));
+    }
+
+    #[test]
+    fn two_clusters_are_an_alarm_at_once() {
+        let reading = Reading { two_clusters: Some("why".into()), ..Reading::default() };
+        assert_eq!(ids(&reading), [("catalogue:split".to_owned(), 0)]);
     }
 
     #[test]

@@ -55,6 +55,7 @@ pub fn of(node: &Node, reloads: &Reloads, budgets: &[config::Budget], month: &Mo
         has_leader: status.control_plane.leader.is_some() || node.config().remote.is_some(),
         waiting_table: node.waiting_table(),
         removed_voter: status.control_plane.warning.clone(),
+        two_clusters: node.two_clusters(),
         data_dir: node.config().data_dir.display().to_string(),
         disk_failure: status.disk.failure.clone(),
         bucket_outage: node.bucket_outage(),

@@ -73,6 +73,8 @@ def test_a_password_protects_every_port_however_it_was_set(node: Node, how: str)
         node.cli("status", "--token-file", str(node.data / "operator.token"))
         node.stop()
         node.start()
+    listed = json.loads(node.cli("user", "list", "--json", "--token-file", str(node.data / "operator.token")))
+    assert [(it["nopass"], it["passwords"]) for it in listed["users"]] == [(False, 1)]
     assert (node.data / "operator.token").stat().st_mode & 0o077 == 0
 
 

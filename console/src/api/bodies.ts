@@ -1522,11 +1522,11 @@ export interface User {
   enabled: boolean;
   /** The name. */
   name: string;
-  /** Whether any password is accepted, on nodes that have no password themselves. */
+  /** Whether this node accepts any password. It does not while a node has a password file. */
   nopass: boolean;
   /** The generated password, only in the response that created it. It is never shown again. */
   password?: string;
-  /** The number of passwords. */
+  /** The number of passwords. Those in the nodes' files count for the default user. */
   passwords: number;
   /** The names of the user's roles. */
   roles: string[];

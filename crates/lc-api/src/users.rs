@@ -20,9 +20,9 @@ pub struct User {
     pub name: String,
     /// Whether the user can sign in.
     pub enabled: bool,
-    /// Whether any password is accepted, on nodes that have no password themselves.
+    /// Whether this node accepts any password. It does not while a node has a password file.
     pub nopass: bool,
-    /// The number of passwords.
+    /// The number of passwords. Those in the nodes' files count for the default user.
     pub passwords: usize,
     /// The names of the user's roles.
     pub roles: Vec<String>,

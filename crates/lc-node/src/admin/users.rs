@@ -1,6 +1,6 @@
 //! Lists and changes users and roles.
 
-use lc_acl::{Hashing, UserChange, hex, parse_rules};
+use lc_acl::{DEFAULT_USER, Hashing, UserChange, hex, parse_rules};
 use lc_api::users::{Deleted, Role, SetRole, SetUser, User, Users};
 use lc_catalogue::{AccessChange, Change};
 use lc_core::Level;
@@ -19,8 +19,8 @@ impl Node {
         let user = |(name, user): (&str, &lc_acl::User)| User {
             name: name.to_owned(),
             enabled: user.on,
-            nopass: user.nopass,
-            passwords: user.passwords.len(),
+            nopass: user.nopass && !self.sign_ins().has_password(),
+            passwords: user.passwords.len() + if name == DEFAULT_USER { self.sign_ins().node_passwords() } else { 0 },
             roles: user.roles.iter().cloned().collect(),
             rules: user.rules.to_string(),
             password: None,

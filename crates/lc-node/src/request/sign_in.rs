@@ -97,6 +97,11 @@ impl SignIns {
         self.own.is_some() && !self.is_own_replaced()
     }
 
+    /// The number of passwords from the nodes' files with which the default user signs in here.
+    pub(crate) fn node_passwords(&self) -> usize {
+        usize::from(self.accepts_own_password()) + self.of_other_nodes().len()
+    }
+
     /// Whether the user signs in to Redis and SQL with any password, or with none.
     pub fn is_open(&self, directory: &Directory, name: &str) -> bool {
         !self.has_password() && directory.user(name).is_some_and(|user| user.on && user.nopass)

@@ -54,8 +54,9 @@ type Admitted = (Access, Option<SignedIn>);
 
 /// What a request has shown.
 enum Shown {
-    /// A valid token, or nothing where nothing is needed.
-    Enough(Access),
+    Token(Access),
+    /// The node needs no credential.
+    Open,
     /// A name and a password, which have not been checked yet.
     Login(String, String),
     WrongToken,
@@ -82,8 +83,7 @@ impl Admission {
         let may_change =
             !Access::Read.allows(&head.method, path) && !BEFORE_USERS.iter().any(|start| path.starts_with(start));
         let Some(node) = self.node.as_ref().filter(|_| may_change && self.tokens.full.is_none()) else { return Ok(()) };
-        let token = head.headers.get(header::AUTHORIZATION).and_then(|value| bearer(value.to_str().ok()?));
-        if self.tokens.generated.as_ref().zip(token).is_some_and(|(right, shown)| right.is(shown.as_bytes())) {
+        if matches!(self.shown(&head.headers, path), Ok(Shown::Token(_))) {
             return Ok(());
         }
         for _ in 0..USERS_LOOKS_MAX {
@@ -98,7 +98,8 @@ impl Admission {
     /// Checks a request, and waits as long as the node delays its sign-in. Safe to cancel.
     async fn check(&self, headers: &HeaderMap, path: &str, address: Option<IpAddr>) -> Result<Admitted, Problem> {
         let shown = match (self.shown(headers, path), &self.knocks) {
-            (Ok(Shown::Enough(access)), _) => return Ok((access, None)),
+            (Ok(Shown::Token(access)), _) => return Ok((access, None)),
+            (Ok(Shown::Open), _) => return Ok((Access::Full, None)),
             (_, Some(knocks)) if self.tokens.full.is_some() => {
                 return check_stranger(headers, knocks).map(|()| (Access::Read, None));
             }
@@ -134,9 +135,9 @@ impl Admission {
         let token = password.as_deref().or(authorization.and_then(bearer)).unwrap_or_default();
         let is_shown = |right: Option<&Credential>| right.is_some_and(|right| right.is(token.as_bytes()));
         if is_shown(full.as_ref().or(generated.as_ref())) {
-            return Ok(Shown::Enough(Access::Full));
+            return Ok(Shown::Token(Access::Full));
         } else if is_shown(read.as_ref()) || path == "/metrics" && is_shown(metrics.as_ref()) {
-            return Ok(Shown::Enough(Access::Read));
+            return Ok(Shown::Token(Access::Read));
         }
         let pair = authorization.and_then(|value| basic(value).or_else(|| bearer(value).map(str::to_owned)));
         let has_users = || self.node.as_ref().is_some_and(|node| !node.access().directory().is_empty());
@@ -145,7 +146,7 @@ impl Admission {
             Some(Some((user, password))) if !is_open || !is_bdbs && has_users() => {
                 Ok(Shown::Login(user.to_owned(), password.to_owned()))
             }
-            _ if is_open => Ok(Shown::Enough(Access::Full)),
+            _ if is_open => Ok(Shown::Open),
             Some(_) => Ok(Shown::WrongToken),
             None => Err(self.unauthorized()),
         }
@@ -210,7 +211,7 @@ impl Readmission {
     pub(crate) fn check(&self) -> Result<(), Problem> {
         let admission = &self.admission;
         match (admission.shown(&self.headers, "/")?, &admission.node) {
-            (Shown::Enough(_), _) => Ok(()),
+            (Shown::Token(_) | Shown::Open, _) => Ok(()),
             (Shown::Login(user, password), Some(node)) => {
                 admission.sign_in(node, &user, admission.is_right(node, &user, &password)).map(drop)
             }

@@ -340,7 +340,7 @@ pub fn encode_lease(heartbeat: &LeaseHeartbeat) -> Bytes {
 
 /// The lease heartbeat in a frame; `None` for any other frame, which is recognized by its first bytes.
 pub(crate) fn decode_lease(frame: &Bytes) -> Option<LeaseHeartbeat> {
-    match frame.starts_with(LEASE_START).then(|| decode(frame.clone()))? {
+    match is_lease(frame).then(|| decode(frame.clone()))? {
         Ok(Frame::Lease(heartbeat)) => Some(heartbeat),
         _ => None,
     }
@@ -415,8 +415,7 @@ pub fn is_lease(frame: &[u8]) -> bool {
 
 /// Whether a frame is one of a member's, other than a lease heartbeat. These frames carry or announce records.
 pub fn concerns_records(frame: &[u8]) -> bool {
-    matches!(frame.first(), Some(&(CONTROL | ENTRIES | URGENT_ENTRIES | RANGES | SHARD_MESSAGE)))
-        && !frame.starts_with(LEASE_START)
+    matches!(frame.first(), Some(&(CONTROL | ENTRIES | URGENT_ENTRIES | RANGES | SHARD_MESSAGE))) && !is_lease(frame)
 }
 
 /// The tag, and the protobuf key of `Control::lease`: field 6, length-delimited.

@@ -123,6 +123,8 @@ mod tests {
             assert_eq!(Vec::from_iter(catalogue.access().node_passwords.values().map(|it| it.is_replaced)), replaced);
             assert_eq!(Catalogue::restore(&catalogue.snapshot()).as_ref(), Ok(&catalogue));
         }
+        let backed_up = catalogue.backup_parts().access.node_passwords;
+        assert_eq!(Vec::from_iter(backed_up.values().map(|it| Some(it.keys))), [new]);
     }
 
     #[test]

@@ -118,6 +118,19 @@ fn a_dropped_map_is_not_written_again_by_a_fold() {
 }
 
 #[test]
+fn on_a_nearly_full_disk_only_a_deletion_folds_its_rows() {
+    let world = World::new();
+    let session = world.large(1);
+    world.set_all(&session, 1).and_then(|()| session.commit(None)).unwrap();
+    world.storage.set_short_of_space(true);
+    let (writer, deleter) = (world.session(2), world.session(3));
+    assert_eq!(code(world.set(&writer, 5, 2).and_then(|()| writer.commit(None))), "53100");
+    world.lock(&deleter, 6, LockMode::Exclusive, LockWait::Wait).unwrap();
+    deleter.remove(world.map, &6_u16.to_be_bytes()).and_then(|()| deleter.commit(None)).unwrap();
+    assert_eq!([5, 6].map(|row| world.value(&Snapshot::latest(), row)), [Some(1), None]);
+}
+
+#[test]
 fn during_an_upgrade_a_commit_stays_one_entry() {
     let world = World::new();
     world.storage.set_format(Format::Level14);

@@ -102,7 +102,7 @@ def start(run: Run, regions: Sequence[str], previous: Path | None, is_active_act
         invariants.durability_follows(run)
     invariants.nodes_converge(run)
     if run.model.tables["default"].follows:
-        # A remote region writes this table.
+        # Remote regions and isolated nodes write this table. In the other seeds, its keys are in the table `default`.
         tables.create(run, "logbook", Table(), "--writers", "any")
     for kind in KINDS:
         kind.create(run)

@@ -135,7 +135,10 @@ def test_a_lost_shard_is_restored_and_then_the_whole_cluster(nodes: Nodes, tmp_p
     new.rename(new.with_name(f"{EU}.1"))
     options = ("--from", archive, "--source-cluster", old.parents[1].name)
     assert "later writes" in alone.refuses_restore(*options)
-    alone.restore(*options, "--source-timeline", old.parent.name)
+    # The moved objects cannot be read, like those of a region whose key is missing here.
+    options += ("--source-timeline", old.parent.name)
+    assert "may have later users" in alone.refuses_restore(*options)
+    alone.restore(*options, "--ignore-unreadable")
 
 
 def test_every_layout_is_restored_also_in_the_middle_of_a_move(nodes: Nodes, tmp_path: Path) -> None:

@@ -84,10 +84,10 @@ def write_through_another_shard(run: Run, lost: Server) -> None:
 
 @step(when=lambda run: len(run.cluster.nodes) > len(run.cluster.shards), before_upgrade=True)
 def isolate(run: Run) -> None:
-    """The isolated node still accepts a write, which all nodes must have after the partition."""
+    """The isolated node still accepts a write to an active-active table, which all nodes must have after the partition."""
     node = break_node(run, [node for node in run.cluster.nodes if peers(run, node)], "isolated")
     cut_links(run, [node], peers(run, node))
-    key = f"isolated:{run.cluster.tag_in(node.shard)}:{next(run.numbers)}"
+    key = f"logbook:{run.cluster.tag_in(node.shard)}:{next(run.numbers)}"
     run.execute(node, ("SET", key, node.name))
     run.faults.callback(run.model.records.__setitem__, key, Record(("GET", key), node.name))
     if run.cluster.is_upgraded:

@@ -5,11 +5,12 @@ from pathlib import Path
 import pytest
 from differences import differences
 
-CASES = sorted((Path(__file__).parent / "cases").glob("*.sql"))
+PATHS = sorted((Path(__file__).parent / "cases").glob("*.sql"))
+# The Rust tests of `lc-pg` compare every script with PostgreSQL's recorded outcomes, so the short form takes a sample.
+CASES = [pytest.param(path, marks=[pytest.mark.short] * (at % 8 == 0), id=path.stem) for at, path in enumerate(PATHS)]
 
 
-@pytest.mark.short
-@pytest.mark.parametrize("path", CASES, ids=lambda path: path.stem)
+@pytest.mark.parametrize("path", CASES)
 def test_a_script_has_the_same_outcomes(reference, database, path):
     found = list(differences(reference, database, path))
     assert not found, "\n".join(found)

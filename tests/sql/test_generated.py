@@ -5,7 +5,7 @@ from differences import Statement, difference
 from generator import FIRST_WIDE_SEED, Generator
 
 STATEMENTS = 300
-SEEDS = [pytest.param(seed, marks=[pytest.mark.short] * (seed < 8)) for seed in range(60)]
+SEEDS = [pytest.param(seed, marks=[pytest.mark.short] * (seed < 2)) for seed in range(60)]
 SEEDS += [pytest.param(FIRST_WIDE_SEED + seed, marks=[pytest.mark.short] * (seed < 1)) for seed in range(40)]
 
 

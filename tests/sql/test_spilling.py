@@ -59,15 +59,17 @@ def spilled_bytes(node) -> float:
         return float(re.findall(r"^lightcone_sql_temporary_bytes\S* (\S+)", response.read().decode(), re.MULTILINE)[0])
 
 
-@pytest.mark.short
-def test_results_are_those_of_postgresql(nodes, reference):
+@pytest.mark.parametrize(
+    "names", [pytest.param(["sort", "join", "groups"], marks=pytest.mark.short), ORDERED | UNORDERED], ids=["three", "all"]
+)
+def test_results_are_those_of_postgresql(nodes, reference, names):
     node, server = small_node(nodes)
     node.start()
     clients = server.connect(), reference.connect()
     for client in clients:
         client.execute(TABLE)
-    for name, query in (ORDERED | UNORDERED).items():
-        found, expected = (client.execute(query).fetchall() for client in clients)
+    for name in names:
+        found, expected = (client.execute((ORDERED | UNORDERED)[name]).fetchall() for client in clients)
         is_same = found == expected if name in ORDERED else sorted(map(repr, found)) == sorted(map(repr, expected))
         assert is_same and expected, name
     steps = ["FETCH ABSOLUTE 30000 c", "FETCH BACKWARD 3 c", "FETCH LAST c", "FETCH FIRST c", "FETCH 20000 c"]

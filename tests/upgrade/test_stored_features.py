@@ -12,12 +12,16 @@ import pytest
 from fixtures import FIXTURES, Site
 from golden import GOLDEN, unpack
 
-pytestmark = pytest.mark.short
-
 RELEASES = sorted(path.name for path in GOLDEN.iterdir() if path.is_dir())
-assert RELEASES
 WITHOUT_SQL = ["7458f05"]
-CASES = [(it, name) for it in RELEASES for name in FIXTURES if not (it in WITHOUT_SQL and name.startswith("sql"))]
+LATEST = "f08ac41"
+assert LATEST in RELEASES
+CASES = [
+    pytest.param(release, name, marks=[pytest.mark.short] * (release == LATEST))
+    for release in RELEASES
+    for name in FIXTURES
+    if not (release in WITHOUT_SQL and name.startswith("sql"))
+]
 
 
 @pytest.mark.parametrize(("release", "name"), CASES)

@@ -58,11 +58,15 @@ pub fn run(arguments: &[String]) -> Result<(), Failure> {
     let deadline = options.start_within.map(|limit| start + limit);
     let runner =
         Runner { scope, deadline, progress: progress.as_ref(), resumes: options.resume, outcomes: Mutex::default() };
-    runner.run(&options.steps_to_run(&earlier));
-    let outcomes = runner.outcomes.into_inner().expect("no job panics");
-    if COMPILING.iter().all(|step| outcomes.iter().any(|outcome| outcome.step == *step && outcome.passed())) {
+    let steps = options.steps_to_run(&earlier);
+    let compiled = steps.iter().rposition(|step| COMPILING.contains(&step.name)).map_or(0, |last| last + 1);
+    runner.run(&steps[..compiled]);
+    // Before the tests, so that a run which is stopped for its time still shortens the next one.
+    if COMPILING.iter().all(|step| runner.verdict(step) == Some(true)) {
         dependencies.iter().for_each(Dependencies::keep);
     }
+    runner.run(&steps[compiled..]);
+    let outcomes = runner.outcomes.into_inner().expect("no job panics");
     let commit = progress.as_ref().map(Progress::commit);
     summary::print(&options.steps_to_report(), &[earlier, outcomes].concat(), start.elapsed(), commit)
 }

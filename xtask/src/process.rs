@@ -12,6 +12,8 @@ use crate::workspace;
 pub fn command(program: impl AsRef<std::ffi::OsStr>) -> Command {
     let mut command = Command::new(program);
     command.current_dir(workspace::root()).env(workspace::PROFILE_VARIABLE, workspace::profile());
+    // Without its cached bytecode, pytest compiles its plugins and the harness again for each of a hundred files.
+    command.env_remove("PYTHONDONTWRITEBYTECODE");
     command
 }
 

@@ -41,15 +41,16 @@ impl Runner<'_> {
     /// A failed step does not stop the run, unless later steps need the programs that it builds.
     pub fn run(&self, steps: &[&'static Step]) {
         for group in steps.chunk_by(|step, next| step.schedule != Schedule::Alone && next.schedule != Schedule::Alone) {
-            if self.is_late() {
+            if self.is_late() || BUILDING.iter().any(|step| self.verdict(step) == Some(false)) {
                 return;
             }
             self.run_group(group);
-            let outcomes = self.outcomes.lock().expect("no job panics");
-            if outcomes.iter().any(|outcome| BUILDING.contains(&outcome.step) && !outcome.passed()) {
-                return;
-            }
         }
+    }
+
+    /// Whether a step has passed. `None` if it has not run.
+    pub fn verdict(&self, step: &str) -> Option<bool> {
+        self.outcomes.lock().expect("no job panics").iter().find(|it| it.step == step).map(Outcome::passed)
     }
 
     /// Prepares all steps first, so that nothing is compiled or installed beside a server.

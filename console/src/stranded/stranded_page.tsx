@@ -58,7 +58,7 @@ export function StrandedPage() {
         <div>
           <h1>Stranded writes</h1>
           <p>
-            Writes that a primary acknowledged and a failover then discarded, oldest first. To replay several writes of
+            Writes that a primary executed and a failover then discarded, oldest first. To replay several writes of
             one key, use <code>lightcone stranded replay</code>.
           </p>
         </div>
@@ -97,7 +97,7 @@ function place({ table, id }: WriteOfLostHome): string {
 const COLUMNS: Column<WriteOfLostHome>[] = [
   { title: "Write", show: ({ id }) => id },
   { title: "Table", show: ({ table }) => <a href={link("tables", table)}>{table}</a> },
-  { title: "Acknowledged", show: ({ decided_ms }) => moment(decided_ms) },
+  { title: "Executed", show: ({ decided_ms }) => moment(decided_ms) },
   { title: "Commands", show: ({ commands = [] }) => <code class="stored">{commands.join("\n")}</code> },
 ];
 

@@ -632,7 +632,7 @@ pub fn mark_of_question(key: &[u8], asker: u64, number: u64) -> Vec<u8> {
     [key, MARK, OF_NODE, &asker.to_be_bytes(), &number.to_be_bytes()].concat()
 }
 
-/// The key of the hash in which the stranded writes of a table stand: they were acknowledged, and do not count. It belongs to the table, so it lies in the same
+/// The key of the hash in which the stranded writes of a table stand: they were executed, and do not count. It belongs to the table, so it lies in the same
 /// regions. Every region may write it, wherever the table's home is.
 pub fn stranded_key(table: &str) -> Vec<u8> {
     hidden_key(table, STRANDED)

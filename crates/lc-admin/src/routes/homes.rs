@@ -39,7 +39,7 @@ pub(super) static ROUTES: &[Route] = &[
         group: Group::Regions,
         right: Needs::AllData,
         scope: Scope::Named,
-        summary: "Lists stranded writes: writes that a primary acknowledged and a failover then discarded.",
+        summary: "Lists stranded writes: writes that a primary executed and a failover then discarded.",
         query: &[TABLE, LIMIT, AFTER],
         headers: &[],
         takes: Takes::Nothing,

@@ -237,7 +237,7 @@ fn footer(count: usize, elsewhere: &[TableElsewhere]) -> String {
 }
 
 fn rows(writes: &[StrandedWrite], bold: bool) -> String {
-    let mut table = TextTable::new(["write", "table", "acknowledged", "commands"]);
+    let mut table = TextTable::new(["write", "table", "executed", "commands"]);
     for write in writes {
         let commands: Vec<String> = match &write.commands {
             Some(commands) => commands.iter().map(|command| printable(command)).collect(),

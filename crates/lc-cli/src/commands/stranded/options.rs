@@ -18,7 +18,7 @@ pub struct StrandedOptions {
 /// Actions on writes that a failover discarded, or that only a removed region has.
 #[derive(Subcommand, Debug)]
 pub enum StrandedAction {
-    /// List acknowledged writes that a failover discarded, oldest first. They have no effect until they are replayed.
+    /// List the writes that a failover discarded, oldest first. They have no effect until they are replayed.
     List {
         /// Include only writes to this table.
         #[arg(long)]

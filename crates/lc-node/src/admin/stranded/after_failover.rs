@@ -1,4 +1,4 @@
-//! Stranded writes: writes that a primary acknowledged and a failover then discarded. Operators list, replay or drop
+//! Stranded writes: writes that a primary executed and a failover then discarded. Operators list, replay or drop
 //! them. Every region that holds a table has the same list for it.
 
 pub(crate) mod at_primary;

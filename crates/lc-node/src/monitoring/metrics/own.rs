@@ -455,7 +455,7 @@ pub(super) const METRICS: &[Metric] = &[
     counter(
         Section::Homes,
         "lightcone_writes_stranded_total",
-        "Acknowledged writes that a failover rolled back (stranded writes).",
+        "Writes that a failover rolled back (stranded writes).",
         |_, status| status.homes.as_ref().map(|homes| homes.writes_stranded as f64),
     )
     .alert_rule(

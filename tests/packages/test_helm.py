@@ -131,8 +131,7 @@ def test_two_releases_form_a_cluster(shell: Shell, runtime: Runtime, tmp_path: P
     wait_until(lambda: second.exec("lightcone", "region", "list").stdout.count("active") == 2, "both nodes are listed")
     assert tls_client(6379, tmp_path).set("greeting", "hello")
     wait_until(lambda: tls_client(6479, tmp_path).get("greeting") == "hello", "the write is replicated")
-    with pytest.raises(Exception, match="1024"):
-        tls_client(6479, tmp_path).set("large", "x" * 2000)
+    assert tls_client(6479, tmp_path).config_get("proto-max-bulk-len") == {"proto-max-bulk-len": "1024"}
 
     assert first.stop() == 0
     start_pod(shell, runtime, "us-east")

@@ -699,7 +699,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16, 16_384),
         absent: Absent::Default("16384"),
         example: "16384",
-        text: "Maximum length of a key that clients may write through this node.",
+        text: "Maximum length of a key that clients may write. A forwarded write has the limit of the node that executes it.",
     },
     Setting {
         section: "limits",
@@ -707,7 +707,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(16, 32_768),
         absent: Absent::Default("32768"),
         example: "32768",
-        text: "Maximum length of a field or member that clients may write through this node.",
+        text: "Maximum length of a field or member that clients may write. A forwarded write has the limit of the node that executes it.",
     },
     Setting {
         section: "limits",
@@ -715,7 +715,7 @@ pub const SETTINGS: &[Setting] = &[
         kind: Kind::Whole(1024, 8_388_608),
         absent: Absent::Default("8388608"),
         example: "8388608",
-        text: "Maximum size of a value that clients may write through this node.",
+        text: "Maximum size of a value that clients may write. A forwarded write has the limit of the node that executes it.",
     },
     Setting {
         section: "limits",

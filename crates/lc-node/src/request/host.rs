@@ -167,7 +167,9 @@ impl Host for Node {
         };
         let (is_right, delay) = sign_ins.judge(directory, attempt, check);
         if let Some(client) = client {
-            client.sign_in_delay_ms.fetch_max(delay.as_millis() as u64, Ordering::Relaxed);
+            // A slow check can use up the delay, and the failure must still stop the transaction's next attempt.
+            let delay_ms = (delay.as_millis() as u64).max(u64::from(!is_right));
+            client.sign_in_delay_ms.fetch_max(delay_ms, Ordering::Relaxed);
         }
         is_right
     }

@@ -10,11 +10,11 @@ use crate::{cargo, process, sim, workspace};
 
 /// The simulator's arguments, one run each.
 const SHORT: &[&str] = &[
-    "--seeds 70",
-    "--placement --seeds 25",
+    "--seeds 30",
+    "--placement --seeds 15",
     "--sql --seeds 4",
     "--shards --regions 3 --nodes-per-region 1 --seeds 4",
-    "--homes --seeds 30",
+    "--homes --seeds 20",
 ];
 
 /// A scenario's arguments, with its number of seeds in the long form and in the soak.

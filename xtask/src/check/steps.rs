@@ -69,7 +69,7 @@ pub const STEPS: &[Step] = &[
         .long(Only)
         .schedule(Background)
         .reads(&[Sources("lc-sim"), Folder(simulation::TESTS)]),
-    Step::pooled("sim", "133 simulator runs", |scope| simulation::jobs(scope.form))
+    Step::pooled("sim", "73 simulator runs", |scope| simulation::jobs(scope.form))
         .long(More("300 runs"))
         .soak("831 runs, and 130 with new seeds each day")
         .schedule(Background)

@@ -157,49 +157,6 @@ fn refusal(operation: &str) -> Option<&'static str> {
 }
 
 #[tokio::test]
-async fn every_described_route_is_there() {
-    let described = Client::of(Node::default()).await.description;
-    let mut statuses = BTreeSet::new();
-    for (path, operations) in described["paths"].as_object().expect("paths") {
-        for (method, operation) in
-            operations.as_object().expect("operations").iter().filter(|(key, _)| *key != "parameters")
-        {
-            // A fresh node for each request, because some requests remove objects that others read.
-            let node = if path.contains("}/records") { furnished() } else { Node::operated().await };
-            if path.contains("/quota") {
-                assert_eq!(node.run("QUOTA.CREATE users:stock 10"), "1");
-            }
-            if path.contains("/json") {
-                assert_eq!(node.run("JSON.SET users:profile $ [1]"), "OK");
-            }
-            let made = Made::at(&node, path).await;
-            let node = Node { emulation: true, ..node };
-            let client = Client::of(node).await;
-            let method = method.to_ascii_uppercase();
-            let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
-            let answer = match schema.and_then(|schema| schema.rsplit('/').next()) {
-                Some("Join") => client.json(&method, path, &newcomer(&made.token)).await,
-                Some(schema) => client.json(&method, &filled(path, &made), &body(schema)).await,
-                None if path.ends_with("/changes") => client.get(&(filled(path, &made) + "?follow=false")).await,
-                None => client.ask(&method, &filled(path, &made), &[], b"").await,
-            };
-            let operation = format!("{method} {path}");
-            match refusal(&operation) {
-                None => assert!(answer.status < 300, "{operation}: {}", answer.json()),
-                Some(code) => assert_eq!(answer.code(), code, "{operation}: {}", answer.json()),
-            }
-            assert!(!answer.json()["detail"].to_string().contains("no such path"), "{operation}");
-            statuses.insert(answer.status);
-            if let Some(operated) = &client.node.operated {
-                let node = operated.node.clone();
-                tokio::spawn(async move { node.stop().await });
-            }
-        }
-    }
-    assert!(statuses.is_superset(&[200, 201, 204].into()));
-}
-
-#[tokio::test]
 async fn a_path_or_method_that_is_not_described_is_not_there() {
     let client = Client::of(furnished()).await;
     assert_eq!(client.get("/v1").await.code(), "not_found");
@@ -215,4 +172,52 @@ async fn the_head_of_a_record_is_answered_without_its_body() {
     let client = Client::of(furnished()).await;
     let head = send(client.address, "HEAD", "/v1/tables/users/records/42", &[], b"").await;
     assert_eq!((head.status, head.body.len(), head.header("etag").is_some()), (200, 0, true));
+}
+
+/// Minutes: see tests/README.md.
+mod long_form {
+    use super::*;
+
+    #[tokio::test]
+    async fn every_described_route_is_there() {
+        let described = Client::of(Node::default()).await.description;
+        let mut statuses = BTreeSet::new();
+        for (path, operations) in described["paths"].as_object().expect("paths") {
+            for (method, operation) in
+                operations.as_object().expect("operations").iter().filter(|(key, _)| *key != "parameters")
+            {
+                // A fresh node for each request, because some requests remove objects that others read.
+                let node = if path.contains("}/records") { furnished() } else { Node::operated().await };
+                if path.contains("/quota") {
+                    assert_eq!(node.run("QUOTA.CREATE users:stock 10"), "1");
+                }
+                if path.contains("/json") {
+                    assert_eq!(node.run("JSON.SET users:profile $ [1]"), "OK");
+                }
+                let made = Made::at(&node, path).await;
+                let node = Node { emulation: true, ..node };
+                let client = Client::of(node).await;
+                let method = method.to_ascii_uppercase();
+                let schema = operation["requestBody"]["content"]["application/json"]["schema"]["$ref"].as_str();
+                let answer = match schema.and_then(|schema| schema.rsplit('/').next()) {
+                    Some("Join") => client.json(&method, path, &newcomer(&made.token)).await,
+                    Some(schema) => client.json(&method, &filled(path, &made), &body(schema)).await,
+                    None if path.ends_with("/changes") => client.get(&(filled(path, &made) + "?follow=false")).await,
+                    None => client.ask(&method, &filled(path, &made), &[], b"").await,
+                };
+                let operation = format!("{method} {path}");
+                match refusal(&operation) {
+                    None => assert!(answer.status < 300, "{operation}: {}", answer.json()),
+                    Some(code) => assert_eq!(answer.code(), code, "{operation}: {}", answer.json()),
+                }
+                assert!(!answer.json()["detail"].to_string().contains("no such path"), "{operation}");
+                statuses.insert(answer.status);
+                if let Some(operated) = &client.node.operated {
+                    let node = operated.node.clone();
+                    tokio::spawn(async move { node.stop().await });
+                }
+            }
+        }
+        assert!(statuses.is_superset(&[200, 201, 204].into()));
+    }
 }

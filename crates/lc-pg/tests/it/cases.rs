@@ -20,11 +20,6 @@ fn every_script_has_the_recorded_outcomes() {
     run_scripts(|| Engine::new(256 << 20));
 }
 
-#[test]
-fn the_outcomes_are_the_same_if_every_transaction_is_large() {
-    run_scripts(|| Engine::new(256 << 20).with_spill(Spill { files: Arc::new(MemoryFiles), memory_bytes: 400 }));
-}
-
 fn run_scripts(engine: fn() -> Engine) {
     let files = std::fs::read_dir(CASES).expect("the cases").map(|entry| entry.expect("an entry").path());
     let scripts: Vec<_> = files.filter(|path| path.extension().is_some_and(|it| it == "sql")).collect();
@@ -60,4 +55,14 @@ fn difference(connection: &mut Connection, mut entry: Value) -> Option<String> {
         rows.for_each(|rows| rows.sort_by_cached_key(Value::to_string));
     }
     (found != expected).then(|| format!("{sql}\n  PostgreSQL: {expected}\n  Lightcone:  {found} {message}"))
+}
+
+/// Minutes: see tests/README.md.
+mod long_form {
+    use super::*;
+
+    #[test]
+    fn the_outcomes_are_the_same_if_every_transaction_is_large() {
+        run_scripts(|| Engine::new(256 << 20).with_spill(Spill { files: Arc::new(MemoryFiles), memory_bytes: 400 }));
+    }
 }

@@ -72,14 +72,8 @@ fn first_seed(bug: Bug) -> u64 {
 }
 
 #[test]
-fn the_control_plane_is_clean_and_the_same_at_every_run() {
-    for seed in 1..4 {
-        let (first, second) = (CatalogueScenario::run(seed, None, true), CatalogueScenario::run(seed, None, true));
-        assert_eq!(first.violations, []);
-        assert!(first.changed > 0 && first.reads > 0, "a world in which nothing happens proves nothing");
-        assert_eq!(first.trace, second.trace);
-    }
-    assert_ne!(CatalogueScenario::run(1, None, false).trace_hash, CatalogueScenario::run(2, None, false).trace_hash);
+fn a_seed_of_the_control_plane_is_clean() {
+    assert_eq!(CatalogueScenario::run(1, None, false).violations, []);
 }
 
 #[test]
@@ -93,7 +87,23 @@ fn every_seeded_bug_of_the_control_plane_is_found() {
 
 /// Minutes each: see tests/README.md.
 mod long_form {
-    use super::{Bug, ReplicationOptions, ReplicationScenario, SEEDS, SOONEST, find, first_seed, found};
+    use super::{
+        Bug, CatalogueScenario, ReplicationOptions, ReplicationScenario, SEEDS, SOONEST, find, first_seed, found,
+    };
+
+    #[test]
+    fn the_control_plane_is_clean_and_the_same_at_every_run() {
+        for seed in 1..4 {
+            let (first, second) = (CatalogueScenario::run(seed, None, true), CatalogueScenario::run(seed, None, true));
+            assert_eq!(first.violations, []);
+            assert!(first.changed > 0 && first.reads > 0, "a world in which nothing happens proves nothing");
+            assert_eq!(first.trace, second.trace);
+        }
+        assert_ne!(
+            CatalogueScenario::run(1, None, false).trace_hash,
+            CatalogueScenario::run(2, None, false).trace_hash
+        );
+    }
 
     #[test]
     fn every_seeded_bug_is_found_in_what_crashes_and_disks_leave() {

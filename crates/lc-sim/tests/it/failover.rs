@@ -13,11 +13,6 @@ fn one_seed_run_twice_is_identical() {
     assert_ne!(first.trace_hash, FailoverScenario::run(4, FailoverOptions::default()).trace_hash);
 }
 
-#[test]
-fn a_dozen_seeds_are_clean() {
-    clean(1..=12);
-}
-
 /// A pop is retried at its first primary, which has cached a nil, after another primary has popped an element for it.
 #[test]
 fn a_returning_primary_does_not_repeat_an_outdated_answer() {
@@ -38,19 +33,8 @@ fn a_refused_retry_does_not_report_an_applied_write_as_refused() {
 }
 
 #[test]
-fn seeds_with_blocked_nodes_are_clean() {
-    let options = FailoverOptions { blocks: true, ..FailoverOptions::default() };
-    let reports = (1..=6).map(|seed| FailoverScenario::run(seed, options));
-    let checked = reports.inspect(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
-    assert!(checked.map(|report| report.blocks).sum::<u64>() >= 6);
-}
-
-#[test]
-fn seeds_with_narrow_links_are_clean() {
-    for seed in 1..=4 {
-        let report = FailoverScenario::run(seed, FailoverOptions { narrow_links: true, ..FailoverOptions::default() });
-        assert_eq!(report.violations, [], "seed {seed}");
-    }
+fn a_seed_with_narrow_links_is_clean() {
+    clean_with_narrow_links(1);
 }
 
 #[test]
@@ -85,11 +69,24 @@ fn discarded_writes_that_still_count_are_found() {
 
 /// Minutes: see tests/README.md.
 mod long_form {
-    use super::{FailoverBug, assert_found};
+    use super::{FailoverBug, FailoverOptions, FailoverScenario, assert_found};
+
+    #[test]
+    fn further_seeds_with_narrow_links_are_clean() {
+        (2..=4).for_each(super::clean_with_narrow_links);
+    }
+
+    #[test]
+    fn seeds_with_blocked_nodes_are_clean() {
+        let options = FailoverOptions { blocks: true, ..FailoverOptions::default() };
+        let reports = (1..=6).map(|seed| FailoverScenario::run(seed, options));
+        let checked = reports.inspect(|report| assert_eq!(report.violations, [], "seed {}", report.seed));
+        assert!(checked.map(|report| report.blocks).sum::<u64>() >= 6);
+    }
 
     #[test]
     fn a_hundred_seeds_are_clean() {
-        super::clean(13..=112);
+        super::clean(1..=112);
     }
 
     #[test]
@@ -114,6 +111,11 @@ fn assert_found(bug: FailoverBug, checker: &str) {
     let finds =
         |seed| FailoverScenario::run(seed, with).violations.iter().any(|violation| violation.checker == checker);
     assert!((1..=100).any(finds), "see whether it shows at all: cargo xtask sim --failover --bug {bug:?} --seeds 2000");
+}
+
+fn clean_with_narrow_links(seed: u64) {
+    let report = FailoverScenario::run(seed, FailoverOptions { narrow_links: true, ..FailoverOptions::default() });
+    assert_eq!(report.violations, [], "seed {seed}");
 }
 
 fn clean(seeds: RangeInclusive<u64>) {

@@ -13,28 +13,6 @@ fn one_seed_run_twice_is_identical() {
     assert_ne!(first.trace_hash, PlacementScenario::run(4, PlacementOptions::default()).trace_hash);
 }
 
-#[test]
-fn twenty_seeds_are_clean() {
-    let (mut stripped, mut removed, mut held, mut looks, mut elsewhere) = (0, 0, 0, 0, 0);
-    let mut all_at_once = 0;
-    // In the world of seed 27 a lost region, a narrowed placement, quorum reads and sessions that move meet.
-    for seed in (1..=20).chain([27]) {
-        let report = PlacementScenario::run(seed, PlacementOptions::default());
-        assert_eq!(report.violations, [], "seed {seed}");
-        (stripped, removed) = (stripped + report.stripped, removed + report.rows_removed);
-        (held, looks) = (held + report.held, looks + report.looks);
-        elsewhere += report.refused.get("ELSEWHERE").copied().unwrap_or(0);
-        let counts = [report.lost, report.rows_removed, report.quorum_reads, report.travels];
-        all_at_once += u64::from(counts.iter().all(|&count| count > 0));
-    }
-    assert!(
-        all_at_once > 0,
-        "no world had a lost region, a narrowed placement, a quorum read and a session that moved"
-    );
-    let happened = [stripped, removed, held, looks, elsewhere];
-    assert!(happened.iter().all(|&count| count > 100), "a world in which nothing happens proves nothing: {happened:?}");
-}
-
 /// In each of these worlds a region is lost that alone had all parts of some writes, its own or another's: the others waited for them for ever, or took parts
 /// for lost that the writer still had.
 #[test]
@@ -64,7 +42,32 @@ fn seeded_bugs_are_found() {
 
 /// Minutes: see tests/README.md.
 mod long_form {
-    use super::{PlacementBug, find};
+    use super::{PlacementBug, PlacementOptions, PlacementScenario, find};
+
+    #[test]
+    fn twenty_seeds_are_clean() {
+        let (mut stripped, mut removed, mut held, mut looks, mut elsewhere) = (0, 0, 0, 0, 0);
+        let mut all_at_once = 0;
+        // In the world of seed 27 a lost region, a narrowed placement, quorum reads and sessions that move meet.
+        for seed in (1..=20).chain([27]) {
+            let report = PlacementScenario::run(seed, PlacementOptions::default());
+            assert_eq!(report.violations, [], "seed {seed}");
+            (stripped, removed) = (stripped + report.stripped, removed + report.rows_removed);
+            (held, looks) = (held + report.held, looks + report.looks);
+            elsewhere += report.refused.get("ELSEWHERE").copied().unwrap_or(0);
+            let counts = [report.lost, report.rows_removed, report.quorum_reads, report.travels];
+            all_at_once += u64::from(counts.iter().all(|&count| count > 0));
+        }
+        assert!(
+            all_at_once > 0,
+            "no world had a lost region, a narrowed placement, a quorum read and a session that moved"
+        );
+        let happened = [stripped, removed, held, looks, elsewhere];
+        assert!(
+            happened.iter().all(|&count| count > 100),
+            "a world in which nothing happens proves nothing: {happened:?}"
+        );
+    }
 
     #[test]
     fn every_seeded_bug_is_found() {

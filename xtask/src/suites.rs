@@ -51,7 +51,7 @@ pub const SUITES: &[Suite] = &[
          --keys KIND",
     )
     .runs(|form| match form {
-        Form::Short => vec!["--commands 3000".to_owned()],
+        Form::Short => vec!["--commands 6000".to_owned()],
         Form::Long | Form::Soak => vec!["--commands 100000 --keys consistent active-active".to_owned()],
     }),
     suite("crash", "SIGKILL real servers at random times under load; --rounds N, --seed S, --json, --notices")

@@ -143,6 +143,11 @@ def test_features_that_cannot_span_shards_say_why(cluster: Sharded) -> None:
         cluster.cli(command, "--shard", "1")
 
 
+def requested(listing: dict) -> list[dict]:
+    """Leaves out the purges that the restricted tables of other tests have started."""
+    return [it for it in listing["erasures"] if it["keys"]]
+
+
 def test_one_erasure_covers_every_shard(cluster: Sharded) -> None:
     keys = [cluster.key(shard, "person") for shard in (0, 1)]
     for key in keys:
@@ -151,7 +156,7 @@ def test_one_erasure_covers_every_shard(cluster: Sharded) -> None:
     assert erasure["state"] == "purged" and sorted(node["shard"] for node in erasure["nodes"]) == [0, 0, 0, 1, 1, 1]
     assert cluster.redis("eu-west/s0").mget(keys) == [None, None]
     assert not [file for file in cluster.data.rglob("*") if file.is_file() and b"to be erased" in file.read_bytes()]
-    assert [it["id"] for it in cluster.http("GET", "/v1/erasures")[1]["erasures"]] == [erasure["id"]]
+    assert [it["id"] for it in requested(cluster.http("GET", "/v1/erasures")[1])] == [erasure["id"]]
 
 
 def test_a_backup_restores_every_shard(cluster: Sharded, tmp_path: Path) -> None:
@@ -223,13 +228,13 @@ def test_shard_0_begins_no_erasure_that_another_shard_has_refused(cluster: Shard
 def test_an_erasure_that_only_some_shards_have_begun_fails(cluster: Sharded) -> None:
     key = cluster.key(0, "refused")
     assert "has succeeded in the shards [1]" in erase_without_majority(cluster, 0, key)
-    path = "/v1/erasures/" + cluster.http("GET", "/v1/erasures")[1]["erasures"][-1]["id"]
+    path = "/v1/erasures/" + requested(cluster.http("GET", "/v1/erasures")[1])[-1]["id"]
     wait_until(lambda: cluster.http("GET", path)[1]["state"] == "failed", "the erasure fails", timeout_s=120)
     # Shard 1 has not purged it yet. That must not keep the command from waiting for other erasures.
     assert "failed" in cluster.cli("erase", "purge")
     wait_until(lambda: cluster.http("GET", path)[1]["ended_ms"], "the erasure ends", timeout_s=120)
     erasure = cluster.http("GET", path, node=SECOND)[1]
-    assert erasure["state"] == cluster.json("erase", "status")["erasures"][-1]["state"] == "failed"
+    assert erasure["state"] == requested(cluster.json("erase", "status"))[-1]["state"] == "failed"
     assert [node["shard"] for node in erasure["nodes"] if node["state"] == "failed"] == [0]
     assert cluster.http("GET", "/v1/erasures/0123456789abcdef")[0] == 404
     assert cluster.json("erase", key, "--now")["state"] == "purged" and cluster.redis(FIRST).get(key) is None

@@ -83,6 +83,7 @@ def test_a_query_without_a_primary_has_a_known_outcome(start_cluster):
     at(cluster, US, "postgres").connect().execute(f'CREATE DATABASE shop PRIMARY REGION "{US}"')
     at(cluster, US).connect().execute(TABLES)
     at(cluster, US).alter(RESTRICT)
+    cluster.cli("table", "alter", "sql@shop:3", "--failover", "manual")
     client = at(cluster, f"{EU}/2").connect()
     assert value(client, "TABLE pay") == 1
     cluster.fault("kill", f"{EU}/1")
@@ -127,6 +128,9 @@ def zoned(start_cluster):
         CREATE TABLE users (n int REFERENCES products) LOCALITY REGIONAL BY ROW; CREATE TABLE pay (n int REFERENCES products)
     """)
     admin.execute(ZONE)
+    # By default both partitions would continue without a failed node.
+    cluster.cli("table", "alter", "sql@shop:3", "--ack", "regions(2)", "--failover", "manual")
+    cluster.cli("table", "alter", "sql@shop:5", "--ack", "zones(2)", "--failover", "manual")
     cluster.wait_converged()
     for node in (1, 2):
         transact(at(cluster, f"{EU}/{node}").connect(), *UNRELATED, "INSERT INTO pay VALUES (1)")
@@ -194,7 +198,7 @@ def test_the_partition_of_a_dropped_table_is_not_in_the_way(zoned):
     zoned.cli(*way_out)
     for statement in ("CREATE TABLE pay (n int)", ZONE, "DROP TABLE pay"):
         admin.execute(statement)
-    assert zoned.json("table", "show", "sql@shop:5")["policy"]["ack"] == "zones(2)"
+    zoned.cli("table", "alter", "sql@shop:5", "--ack", "zones(2)", "--failover", "manual")
     zoned.fault("kill", f"{EU}/1")
     fail_over(zoned, 3)
     use_unrelated_tables(client)

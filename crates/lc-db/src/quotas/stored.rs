@@ -75,7 +75,7 @@ impl Stored {
                 "quotas can be used once every node of the cluster runs this release".to_owned(),
             ));
         }
-        if let Some(table) = txn.tables().map(|tables| tables.of_key(key))
+        if let Some(table) = txn.catalogue.map(|tables| tables.of_key(key))
             && table.policy.cache != Cache::Off
         {
             return Err(Error::caller(format!(

@@ -176,7 +176,7 @@ async fn the_head_of_a_record_is_answered_without_its_body() {
 
 /// Minutes: see tests/README.md.
 mod long_form {
-    use super::*;
+    use super::{BTreeSet, Client, Made, Node, body, filled, furnished, newcomer, refusal};
 
     #[tokio::test]
     async fn every_described_route_is_there() {

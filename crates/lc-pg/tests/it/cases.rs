@@ -59,7 +59,7 @@ fn difference(connection: &mut Connection, mut entry: Value) -> Option<String> {
 
 /// Minutes: see tests/README.md.
 mod long_form {
-    use super::*;
+    use super::{Arc, Engine, MemoryFiles, Spill, run_scripts};
 
     #[test]
     fn the_outcomes_are_the_same_if_every_transaction_is_large() {

@@ -198,6 +198,7 @@ def test_the_partition_of_a_dropped_table_is_not_in_the_way(zoned):
     zoned.cli(*way_out)
     for statement in ("CREATE TABLE pay (n int)", ZONE, "DROP TABLE pay"):
         admin.execute(statement)
+    assert zoned.json("table", "show", "sql@shop:5")["policy"]["ack"] == "in-sync"
     zoned.cli("table", "alter", "sql@shop:5", "--ack", "zones(2)", "--failover", "manual")
     zoned.fault("kill", f"{EU}/1")
     fail_over(zoned, 3)

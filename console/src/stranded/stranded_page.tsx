@@ -58,8 +58,8 @@ export function StrandedPage() {
         <div>
           <h1>Stranded writes</h1>
           <p>
-            Writes that a primary executed and a failover then discarded, oldest first. To replay several writes of
-            one key, use <code>lightcone stranded replay</code>.
+            Writes that a primary executed and a failover then discarded, oldest first. To replay several writes of one
+            key, use <code>lightcone stranded replay</code>.
           </p>
         </div>
       </div>

@@ -154,6 +154,17 @@ def test_commits_beside_a_large_one(tmp_path):
         assert cluster.cli("table", "list", "--json") == tables, "there was a failover"
 
 
+def test_update_over_a_narrow_link(tmp_path):
+    """Each row changes 4,000 random bytes, 100 MB in all."""
+    noise = "(SELECT string_agg(uuid_send(gen_random_uuid()), '') FROM generate_series(1, 250) WHERE id > 0)"
+    with running_cluster(tmp_path, options=("--bandwidth-mbit", "10", *memory_options(3)), keys="consistent") as cluster:
+        server = Database(cluster.sql_port(REGION)).create("measured")
+        psql_seconds(server, "CREATE TABLE files (id int PRIMARY KEY, body bytea)", f"INSERT INTO files SELECT generate_series(1, {ROWS // 40})")
+        tables = cluster.cli("table", "list", "--json")
+        print(f"\nUPDATE at 10 Mbit/s: {psql_seconds(server, f'UPDATE files SET body = {noise}'):.0f} s (target: 240 s)")
+        assert cluster.cli("table", "list", "--json") == tables, "there was a failover"
+
+
 def test_stored_code(servers):
     loop = f"DO $$ DECLARE total bigint = 0; BEGIN FOR n IN 1..{5 * ROWS} LOOP IF n % 3 = 0 THEN total = total + n; END IF; END LOOP; END $$"
     servers.report("PL/pgSQL loop, seconds", servers.execute(loop), "at most 2")
@@ -230,6 +241,24 @@ def test_describe(servers):
     for command in (r"\d", r"\d t1"):
         times = servers.each(lambda server, command=command: median_seconds(server, command))
         servers.report(f"{command} with {ROWS // 1000} tables, seconds", times, "at most 2")
+
+
+def test_ddl_beside_many_tables(servers):
+    create = "CREATE TABLE {} (id bigserial PRIMARY KEY, name text UNIQUE)"
+    changes = [create.format("t"), "ALTER TABLE t ADD n int", "CREATE INDEX ON t (n)", "TRUNCATE t", "DROP TABLE t"]
+    changes += ["CREATE TEMPORARY TABLE scratch (n int)", "DROP TABLE scratch"]
+
+    def growth(server: Database) -> float:
+        """The time of those statements beside 10,000 tables, over their time beside 1,000."""
+        times = []
+        with server.connect() as connection:
+            for firsts in (range(0, 1000, 100), range(1000, 10_000, 100)):
+                for first in firsts:
+                    connection.execute("; ".join(create.format(f"t{first + n}") for n in range(100)))
+                times.append(statistics.median(seconds(lambda: list(map(connection.execute, changes))) for _ in range(50)))
+        return times[1] / times[0]
+
+    servers.report("DDL beside ten times the tables", servers.each(growth), "Lightcone's value is at most 1.5")
 
 
 def test_updates(servers):

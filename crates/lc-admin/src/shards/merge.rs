@@ -90,7 +90,12 @@ fn add(merge: Merge, node: &Node, sum: &mut Value, body: &Value) {
             sum["counted_ms"] = json!(sum["counted_ms"].as_u64().min(body["counted_ms"].as_u64()));
             join(sum, body, ("tables", "table"), |sum, it| add_numbers(sum, it, &["records", "bytes"]));
         }
-        Merge::Erasures if body["erasures"].is_array() => join(sum, body, ("erasures", "id"), erasures::add),
+        Merge::Erasures if body["erasures"].is_array() => {
+            join(sum, body, ("erasures", "id"), erasures::add);
+            if let Some(erasures) = sum["erasures"].as_array_mut() {
+                erasures.sort_by_key(|erasure| erasure["requested_ms"].as_u64());
+            }
+        }
         Merge::Erasures => erasures::add(sum, body),
         Merge::Challenges => {
             ["serving", "pending", "unreachable"].into_iter().for_each(|name| append(sum, body, name));

@@ -30,14 +30,16 @@ fn before_raising(catalogue: &Catalogue, table: &TableHistory) -> Option<PolicyC
 }
 
 /// The dials of a small cluster, for a partition that SQL has created in a larger one. A restricted partition and a
-/// database's goal to survive a zone stay, because a statement has asked for their regions or zones.
+/// database's goal to survive a zone stay, because a statement has asked for their regions or zones. `in-sync` needs
+/// neither, so such a partition only loses its automatic failover.
 fn without_failover(catalogue: &Catalogue, table: &TableHistory) -> Option<PolicyChange> {
     let (now, (name, _)) = (table.policy()?, sql_partition(table.name())?);
     let (created_ms, has_regions) =
         (catalogue.database(name)?.created_ms, catalogue.partitions_of_database(name).count() > 1);
     let is_operators = is_set_by_operator(table, created_ms, durability_dials);
     let needs_zones = now.failover.is_auto() || now.ack != Ack::Local;
-    let follows = now.placement == Placement::Everywhere && (now.consensus || needs_zones && !has_regions);
+    let follows = now.ack == Ack::InSync && now.failover.is_auto()
+        || now.placement == Placement::Everywhere && (now.consensus || needs_zones && !has_regions);
     (follows && !is_operators).then(|| PolicyChange {
         writers: now.consensus.then_some(Writers::Home(Home::Unsaid)),
         ack: Some(ack_of_small_cluster(catalogue, if has_regions { Ack::Majority } else { Ack::Local })),

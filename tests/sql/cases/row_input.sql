@@ -55,6 +55,16 @@ UPDATE owners SET id = 5 WHERE id = 3;
 DELETE FROM owners WHERE id = 4;
 SELECT * FROM pets;
 
+CREATE DOMAIN large_line AS order_line CHECK ((VALUE).n > 9);
+SELECT json_populate_record(NULL::large_line, '{"n": 1}');
+SELECT n FROM jsonb_populate_recordset(NULL::large_line, '[{"n": 10}, {"n": 11}]');
+SELECT n FROM jsonb_populate_recordset(NULL::large_line, '[{"n": 10}, {"n": 1}]');
+CREATE EXTENSION hstore;
+SELECT populate_record(NULL::payees, 'account => 123456');
+SELECT * FROM populate_record(NULL::payees, 'id => 0');
+SELECT * FROM populate_record(NULL::payees, 'id => 1, account => "12345  "');
+SELECT ROW(1, 'a', NULL, NULL)::payees #= 'account => 123456';
+SELECT ROW(1, 'a', NULL, NULL)::payees #= 'account => b';
 -- A date that begins with its year.
 SET DateStyle = 'ISO, YMD';
 SELECT '01-Feb-03'::date, '01 Feb 03'::date, 'Feb 01 03'::date, '03-Feb-2001'::date, 'Feb 3 2001'::date, '2001-Feb-03'::date;

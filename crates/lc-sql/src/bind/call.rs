@@ -4,7 +4,7 @@ use lc_sql_syntax::ast;
 use lc_sql_types::{Body, Cast, Error, KeyOrder, Resolved, Result, SqlState, Type, bail, error, parameter_names};
 
 use super::Binder;
-use super::coerce::{check_qualifiers, is_built_in};
+use super::coerce::{check_qualifiers, checked_population, is_built_in};
 use super::expr::refuse_sets;
 use crate::callable::Callable;
 use crate::expr::{Callee, Clause, Expr, Op, Slots};
@@ -143,7 +143,7 @@ impl Binder<'_, '_> {
             },
         };
         refuse_aggregate_syntax(call)?;
-        self.allowed_here(Expr::new(op, args, result))
+        self.allowed_here(checked_population(Expr::new(op, args, result)))
     }
 
     fn allowed_here(&self, call: Expr) -> Result<Expr> {

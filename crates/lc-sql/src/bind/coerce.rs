@@ -98,6 +98,18 @@ pub(super) fn conforming(expr: Expr, declared: Declared, explicit: bool) -> Expr
     }
 }
 
+/// Makes a row that is filled from text fit the type of its base row, which is the argument at `base_at`.
+pub(super) fn populated(row: Expr, base_at: usize) -> Expr {
+    let declared = if let Op::Conform { declared, .. } = row.args[base_at].op { declared } else { row.ty.into() };
+    conforming(row, declared, false)
+}
+
+/// Applies [`populated`] if this calls hstore's `populate_record` or `#=`.
+pub(super) fn checked_population(call: Expr) -> Expr {
+    let populates = matches!(&call.op, Op::Call(it) if matches!(it.function.signature.name, "populate_record" | "#="));
+    if populates { populated(call, 0) } else { call }
+}
+
 impl Binder<'_, '_> {
     pub(super) fn parameter(&mut self, number: u32, pos: u32) -> Result<Expr> {
         if self.names.is_some() && (1..=self.parameters.len()).contains(&(number as usize)) {

@@ -5,6 +5,7 @@ use lc_sql_types::{Coercion, Error, Result, Type, Value, can_cast, common_type, 
 
 use super::Binder;
 use super::call::at_call;
+use super::coerce::checked_population;
 use super::collation::take_equality;
 use super::expr::array_of;
 use crate::expr::{Callee, Expr, LOOKUP_TERMS_MIN, Op};
@@ -39,7 +40,7 @@ impl Binder<'_, '_> {
 
     pub(super) fn operator(&mut self, symbol: &str, args: Vec<Expr>, pos: u32) -> Result<Expr> {
         let call = self.call_or_comparison(symbol, args, pos)?;
-        self.checked_operator(symbol, call, pos)
+        self.checked_operator(symbol, checked_population(call), pos)
     }
 
     fn call_or_comparison(&mut self, symbol: &str, args: Vec<Expr>, pos: u32) -> Result<Expr> {

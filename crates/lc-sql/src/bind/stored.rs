@@ -6,7 +6,7 @@ use lc_sql_syntax::ast::{self, ParameterMode};
 use lc_sql_types::{Result, Type, Volatility, bail, error};
 
 use super::call::refuse_aggregate_syntax;
-use super::coerce::conforming;
+use super::coerce::populated;
 use super::expr::record;
 use super::{Binder, Output, Relation};
 use crate::callable::Callable;
@@ -148,6 +148,6 @@ impl Binder<'_, '_> {
             source = self.built_in(&format!("{json}_array_elements"), vec![source])?;
         }
         let ty = base.ty;
-        Ok(conforming(Expr::new(Op::JsonRecord(fields), vec![source, base], ty), ty.into(), false))
+        Ok(populated(Expr::new(Op::JsonRecord(fields), vec![source, base], ty), 1))
     }
 }

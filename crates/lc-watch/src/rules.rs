@@ -267,7 +267,8 @@ fn stalled_erasure(reading: &Reading) -> Option<Finding> {
 fn invalid_indexes(reading: &Reading) -> impl Iterator<Item = Finding> + '_ {
     reading.invalid_indexes.iter().map(|(database, index, cause)| {
         let text = format!("index {index} of database {database} cannot be rebuilt: {cause}");
-        let action = "run REINDEX INDEX to see the error, correct the rows, and run it again: docs/guides/sql-text.md";
+        let action = "correct the rows that REINDEX INDEX names; copy a table that is partitioned by hashtext into a new \
+            one: docs/reference/sql-operations.md";
         Finding::new(Kind::InvalidIndex, Severity::Warning, &format!("{database}.{index}"), text, action)
     })
 }

@@ -98,6 +98,21 @@ def test_the_same_from_other_regions(regional, locality):
     check_entries(client)
 
 
+def test_rows_that_one_transaction_has_locked_cost_a_build_few_commits(regional_cluster, regional):
+    job, builder, client = (regional[US].connect() for _ in range(3))
+    job.execute(TABLE)
+    job.execute(f"BEGIN; SELECT FROM t WHERE id > {ROWS - 2000} FOR UPDATE")
+    with ThreadPoolExecutor() as pool, job:
+        building = pool.submit(builder.execute, "CREATE INDEX CONCURRENTLY ON t (n)")
+        wait_until(lambda: value(client, "SELECT count(*) FROM pg_locks WHERE NOT granted"), "the build waits for a row")
+        commits = regional_cluster.metric("lightcone_entries_decided_total", US)
+        job.execute(f"UPDATE t SET n = n + 1 WHERE id > {ROWS - 1000}; COMMIT")
+        building.result()
+    assert regional_cluster.metric("lightcone_entries_decided_total", US) - commits < 200
+    client.execute("CREATE INDEX ON t (code)")
+    check_entries(client)
+
+
 @pytest.mark.short
 def test_a_copy_shows_its_progress(either):
     loader, client = either.connect(), either.connect()

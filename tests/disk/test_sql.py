@@ -20,12 +20,12 @@ STATE = "SELECT count(*), min(n), max(n), (SELECT count(*) FROM t WHERE n = (SEL
 
 
 @contextmanager
-def serving_from_a_small_disk(tmp_path: Path, reserve_mib: int):
+def serving_from_a_small_disk(tmp_path: Path, reserve_mib: int, segment_mib: int = 1):
     with small_disk(tmp_path / "disk", 400) as disk, running_servers(tmp_path) as servers:
         node = servers.create("us-east")
         node.launcher, node.settings["data_dir"] = disk.launcher, str(disk.mount_point / "data")
         shutil.copytree(node.data, disk.at / "data")
-        node.set("storage", **storage_sizes(1, 1, 1), disk_reserve_bytes=reserve_mib * MIB, journal_truncate=True)
+        node.set("storage", **storage_sizes(1, segment_mib, 1), disk_reserve_bytes=reserve_mib * MIB, journal_truncate=True)
         node.set("sql", listen=f"127.0.0.1:{node.port + 3}")
         node.start()
         (database := Database(node.port + 3)).connect().execute(TABLE)
@@ -81,6 +81,17 @@ def test_a_disk_that_fills_during_a_fold_is_freed_by_deleting(tmp_path: Path) ->
         client.execute("DROP TABLE old")
         wait_until(lambda: not update(database, "INSERT INTO log DEFAULT VALUES"), "writes resume", timeout_s=90)
         assert client.execute(STATE).fetchone() == (ROWS - 1, 1, 1, ROWS - 1)
+
+
+def test_deleting_also_frees_the_newest_segment_of_the_journal(tmp_path: Path) -> None:
+    with serving_from_a_small_disk(tmp_path, 100, segment_mib=64) as (disk, node, database):
+        database.connect().execute("CREATE TABLE log ()")
+        # Writes resume at 106 MiB, and neither the records nor the journal would free enough alone.
+        disk.leave(106 * MIB - node.status()["store_bytes"] - node.status()["journal_bytes"] // 2)
+        wait_until(lambda: update(database, "INSERT INTO log DEFAULT VALUES") == "53100", "writes are refused")
+        database.connect().execute("DROP TABLE t")
+        wait_until(lambda: not update(database, "INSERT INTO log DEFAULT VALUES"), "writes resume", timeout_s=90)
+        assert node.status()["journal_bytes"] < 5 * MIB
 
 
 def fill(disk: SmallDisk, free_bytes: int, after_s: float) -> threading.Thread:

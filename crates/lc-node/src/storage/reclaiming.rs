@@ -8,6 +8,7 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 use std::time::Duration;
 
 use lc_env::{Clock, RealClock};
+use lc_member::Kept;
 use lc_store::Store;
 
 use crate::Node;
@@ -102,7 +103,7 @@ impl Reclaiming {
         self.is_due = true;
     }
 
-    /// Orders a compaction, if it may free space.
+    /// Shortens the journal and orders a compaction, if that may free space.
     pub(crate) fn look(&mut self, node: &Node) {
         let now = node.now();
         let is_due = self.is_due || now >= self.again_at;
@@ -116,6 +117,25 @@ impl Reclaiming {
         }
         self.removals.reclaimed = self.removals.seen;
         self.again_at = now + AGAIN_EVERY;
+
+        // The journal drops only segments that are complete and flushed. Clients that may only remove would never fill
+        // the newest one, and its last entries may have changed no row that asks for a flush.
+        if self.is_short(node) {
+            let mut member = node.member.write();
+            let journal = member.journal_view();
+            if journal.kept == Some(Kept::Unflushed) {
+                member.ask_flush();
+            }
+            let is_one_large_segment = journal.kept.is_none() && journal.bytes > SEGMENT_BYTES_MIN;
+            // A refusal means that the node cannot write at present. The next look tries again.
+            let has_ended = is_one_large_segment && member.end_journal_segment(node.wall_ms()).is_ok();
+            drop(member);
+            if has_ended {
+                node.activity.stir(now);
+                node.wakeup.urgent();
+            }
+        }
+
         let free = node.member.read().space().free_bytes.unwrap_or(0);
         // Other writers need some space meanwhile.
         let space = free.saturating_sub(KEPT_BYTES) / 4 * 3;
@@ -151,6 +171,8 @@ const SHORT_FOR: Duration = Duration::from_secs(30);
 const REMOVED_BYTES_MIN: u64 = 8 << 20;
 /// A compaction would compete with the statement that is still removing rows.
 const QUIET_FOR: Duration = Duration::from_secs(5);
+/// A smaller segment of the journal is not worth a new one.
+const SEGMENT_BYTES_MIN: u64 = 4 << 20;
 const KEPT_BYTES: u64 = 4 << 20;
 const PAUSE_MIN: Duration = Duration::from_secs(2);
 const PAUSE_MAX: Duration = Duration::from_secs(60);

@@ -61,6 +61,7 @@ DIFFERENT = [
     ("15", "", f"CREATE TABLE t (); GRANT SELECT ON t TO {OWNER}", "database-owner"),
     ("15", "", "ALTER DEFAULT PRIVILEGES REVOKE EXECUTE ON FUNCTIONS FROM PUBLIC", "default-privileges"),
     ("15", "", "CREATE USER {name} CONNECTION LIMIT 3; CREATE TABLE t (); GRANT SELECT ON t TO {name}", "user-limits"),
+    ("15", "", "ALTER DATABASE {name} SET default_transaction_read_only = on", "read-only"),
     ("15", "", "ALTER DATABASE {name} SET IntervalStyle = sql_standard", "intervalstyle"),
     ("15", "", "ALTER ROLE \"default\" IN DATABASE {name} SET lock_timeout = '1h'", "hidden-settings"),
 ]
@@ -88,6 +89,28 @@ def test_a_difference_is_refused_until_it_is_accepted(servers, target, version, 
     assert problem["remedy"].endswith(f"--accept {name}")
     Import(source, target, "--check", f"--accept={name}").result()
     Import(source, target, f"--accept={name}").result()
+
+
+@pytest.mark.parametrize(
+    ("version", "change", "difference"),
+    [
+        pytest.param("15", "ALTER TABLE log ENABLE ROW LEVEL SECURITY", "no row security on public.log", marks=pytest.mark.short),
+        ("15", "REVOKE {name}_team FROM {name}", "SELECT for {name} on public.t"),
+        ("15", "REVOKE UPDATE ON log FROM PUBLIC", "UPDATE (n) on public.log"),
+        ("15", "ALTER POLICY low ON t USING (id < 2)", "no policy low on public.t"),
+        ("newest", "ALTER POLICY own ON t USING (n = 1)", "policy own on public.t"),
+    ],
+)
+def test_a_prepared_target_admits_nobody_whom_the_source_keeps_out(servers, target, version, change, difference):
+    rights = """CREATE ROLE {name}_team; CREATE USER {name} IN ROLE {name}_team; GRANT SELECT ON t TO {name}_team;
+        GRANT UPDATE (n) ON log TO PUBLIC; ALTER TABLE t ENABLE ROW LEVEL SECURITY;
+        CREATE POLICY own ON t TO {name}_team USING (n IN (SELECT n FROM log)); CREATE POLICY low ON t AS RESTRICTIVE USING (id < 9)"""
+    source = superuser_source(servers, version, target.name, "", f"{SMALL}; {rights}")
+    Import(source, target, "--schema-only").result()
+    execute(source, change.format(name=target.name))
+    (problem,) = Import(source, target).result(1)["problems"]
+    assert problem["object"] == difference.format(name=target.name)
+    Import(source, target, "--accept=prepared-rights").result()
 
 
 def test_awkward_rows_pass_the_check_and_are_imported(servers, target):

@@ -125,13 +125,21 @@ def test_a_later_change_that_the_target_stores_differently_prevents_the_switch(s
     assert "public.prices (at least one" in result["errors"][0] and not result["may_switch"]
 
 
-def test_changed_rights_stop_the_import_until_they_are_accepted(source, target):
-    execute(source, f"{SMALL}; GRANT SELECT ON t TO PUBLIC")
+@pytest.mark.parametrize(
+    ("change", "changed"),
+    [("REVOKE SELECT ON t FROM PUBLIC", "table public.t"), ("REVOKE USAGE ON SCHEMA public FROM PUBLIC", "usage of schema public")],
+)
+def test_changed_rights_stop_the_import_until_they_are_accepted(source, target, change, changed):
+    execute(replace(source, user="default"), f"CREATE USER {source.name}")
+    execute(source, f"{SMALL}; GRANT SELECT ON t TO PUBLIC, {source.name}")
     with Import(source, target, "--follow") as running:
         running.wait_ready()
-        execute(source, "REVOKE SELECT ON t FROM PUBLIC")
-        assert "since the import began: table public.t" in running.error()
-    Import(source, target, "--follow", "--accept=changed-rights").cut_over()
+        execute(source, change)
+        assert f"since the import began: {changed}" in running.error()
+    with Import(source, target, "--follow", "--accept=changed-rights") as running:
+        running.wait_ready()
+        execute(replace(source, user="default"), f"ALTER USER {source.name} NOLOGIN")
+        assert f"but Lightcone does not: {source.name}" in str(running.cut_over()["warnings"])
 
 
 @pytest.mark.parametrize("how", ["", "CONCURRENTLY"])

@@ -1,6 +1,7 @@
 //! Finds all that would stop an import, before it changes anything.
 
 mod differences;
+mod rights;
 mod rows;
 
 use std::fmt;
@@ -103,6 +104,7 @@ impl Check<'_> {
         if let Some(problem) = &self.database.locale_difference {
             problems.extend(self.unless_accepted("locale", "the database", problem, "Move it to another locale first"));
         }
+        problems.extend(self.difference("read-only", self.database.is_read_only.then_some("the database")));
         problems.extend(self.unmatched_patterns());
         let roles = Roles::read(self.source, self.schema).await?;
         let remedy = |name| format!("ALTER ROLE {} RENAME TO …, with only letters, digits and -_.@", identifier(name));
@@ -335,7 +337,7 @@ impl Check<'_> {
         self.import
             .report
             .warn("the target has the tables already, so the import creates no objects and no grants on them");
-        let mut problems = Vec::new();
+        let mut problems = Vec::from_iter(self.wider_rights(target).await?);
         for table in self.schema.leaves() {
             let label = format!("table {}", table.name);
             problems.extend(survey.destination(table).err().map(|error| Problem::of(&label, error)));

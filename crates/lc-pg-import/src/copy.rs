@@ -73,8 +73,8 @@ async fn load(
         }
         let statement = format!("COPY {} FROM STDIN", chunk.table.with_columns());
         let [old, new] = [loaded, loaded + 1].map(|count| format!("{attempt}:{count}"));
-        let copied =
-            target.step((name, &old, &new), async |connection| connection.copy_in(&statement, &chunk.text).await);
+        let copied = target
+            .step("BEGIN", (name, &old, &new), async |connection| connection.copy_in(&statement, &chunk.text).await);
         copied.await.map_err(|error| error.about(&chunk.table.source.name))?;
         report.counts().copied += chunk.rows;
         loaded += 1;

@@ -48,10 +48,11 @@ impl Attempt<'_> {
         let (options, slot) = (&self.import.options, &self.slot);
         let read = source::try_reading(&mut self.source, async |source| {
             let schema = Schema::read(source, &options.transfer).await?;
-            let access = Roles::read(source, &schema).await?.access(&schema, &Settings::read(source).await?);
-            Ok((schema, access, versions::read(source, slot).await?))
+            let roles = Roles::read(source, &schema).await?;
+            let access = roles.access(&schema, &Settings::read(source).await?);
+            Ok((schema, roles, access, versions::read(source, slot).await?))
         });
-        let Some((present, access, versions)) = read.await? else { return Ok(None) };
+        let Some((present, roles, access, versions)) = read.await? else { return Ok(None) };
         present.require_unchanged(&self.state.definitions)?;
         let is_followed = |table: &&Table| versions.get(&table.oid).is_some_and(|it| it.ident == table.ident);
         let lost = some_of(self.schema.published().filter(|it| !is_followed(it)).map(|it| &it.name));
@@ -60,10 +61,18 @@ impl Attempt<'_> {
             return Err(self.needs_new_copy(Error::fatal(format!("these tables {why}: {lost}"))));
         }
         self.require_same_access(&access)?;
+        // Operators lock users out to stop the writes before a cut-over, so this must not stop the import.
+        let locked_out = some_of(self.roles.locked_out_in(&roles));
+        if !locked_out.is_empty() {
+            self.import
+                .report
+                .warn(format!("the source now locks out these users, but Lightcone does not: {locked_out}"));
+        }
         Ok(Some(versions))
     }
 
-    fn require_same_access(&self, present: &str) -> Result<()> {
+    /// Takes the lines of [`Roles::access`].
+    pub fn require_same_access(&self, present: &str) -> Result<()> {
         let earlier = std::collections::BTreeSet::from_iter(self.state.access.lines());
         let changed = present.lines().filter(|line| !earlier.contains(line));
         let changed = some_of(changed.filter_map(|line| Some(line.split_once(' ')?.1)));

@@ -43,7 +43,9 @@ pub(crate) struct Attempt<'a> {
     pub source: Connection,
     pub database: Database,
     pub schema: Schema,
-    roles: Roles,
+    pub roles: Roles,
+    /// See [`Roles::access`].
+    access: String,
     pub settings: Settings,
     pub target: Target,
     pub state: State,
@@ -236,10 +238,11 @@ impl<'a> Attempt<'a> {
             target.of_cluster().open().await?.execute(&database.definition(&target.endpoint.database)).await?;
         }
         let is_prepared = survey.as_ref().is_some_and(|it| it.is_prepared(&schema));
+        let access = roles.access(&schema, &settings);
         let state = match survey.and_then(|it| it.state) {
             Some(state) => state,
             None => {
-                let (definitions, access) = (schema.definitions(), roles.access(&schema, &settings));
+                let (definitions, access) = (schema.definitions(), access.clone());
                 let state = State { id: RealRandom.u64(), is_prepared, definitions, access, ..State::default() };
                 state.create(&target).await.map(|()| state)?
             }
@@ -255,7 +258,7 @@ impl<'a> Attempt<'a> {
         let has_block = Block::all(&mut source).await?.iter().any(|block| block.name == slot.name);
         import.may_have_block.set(has_block && !state.has_switched);
         let settings = settings.imported(&roles, &import.options.accept);
-        Ok(Attempt { import, source, database, schema, roles, settings, target, state, slot })
+        Ok(Attempt { import, source, database, schema, roles, access, settings, target, state, slot })
     }
 
     async fn run(mut self) -> Result<()> {
@@ -270,6 +273,7 @@ impl<'a> Attempt<'a> {
                 self.lift_block().await?;
             }
             self.require_same_schema().await?;
+            self.require_same_access(&self.access)?;
             self.transfer().await?;
         }
         if options.schema_only {

@@ -6,7 +6,7 @@ use crate::connection::Connection;
 use crate::error::{Error, Result};
 use crate::import::Attempt;
 use crate::schema::{Object, Stage};
-use crate::target::Target;
+use crate::target::{State, Target};
 use crate::versions::{Verified, Version, Versions};
 use crate::{literal, sequences};
 
@@ -40,7 +40,8 @@ impl Attempt<'_> {
                 .count();
             let batch = &objects[start..start + count.max(1)];
             let (old, new) = (start.to_string(), (start + batch.len()).to_string());
-            self.target.step(("created", &old, &new), async |target| create(target, batch).await).await?;
+            let work = async |target: &mut Connection| create(target, batch).await;
+            self.target.step(State::BEGIN_DDL, ("created", &old, &new), work).await?;
             self.state.created += batch.len();
             report.progress().has_advanced = true;
         }

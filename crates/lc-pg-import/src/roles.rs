@@ -54,6 +54,8 @@ pub(crate) struct Roles {
     presets: Vec<Preset>,
     /// The roles with privileges on objects and their members, also those that cannot sign in, each with such groups.
     privileged: Vec<(String, Vec<String>)>,
+    /// Those of them that may not use the schema `public`.
+    outside_public: Vec<String>,
 }
 
 impl Roles {
@@ -69,6 +71,7 @@ impl Roles {
             (named.contains(&role.name) || !groups.is_empty()).then(|| (role.name.clone(), groups))
         };
         let privileged = all.iter().filter_map(with_groups).collect();
+        let outside_public = all.iter().filter(|it| it.lacks_public).filter_map(with_groups).map(|it| it.0).collect();
         named.extend(presets.iter().flat_map(|it| it.roles.clone()));
         named.extend(all.iter().filter(|role| role.is_owner || role.is_admitted).map(|role| role.name.clone()));
         all.retain(|role| {
@@ -76,7 +79,7 @@ impl Roles {
             named.contains(&role.name) || role.may_connect() && groups.any(|it| named.contains(it))
         });
         presets.retain(|preset| preset.roles.iter().all(|name| all.iter().any(|role| role.name == *name)));
-        Roles { used: all, presets, privileged }
+        Roles { used: all, presets, privileged, outside_public }
     }
 
     pub fn has(&self, name: &str) -> bool {
@@ -86,6 +89,12 @@ impl Roles {
     /// Whether another user of an application can sign in.
     pub fn has_users_besides(&self, name: &str) -> bool {
         self.used.iter().any(|role| role.may_connect() && !role.is_superuser && role.name != name)
+    }
+
+    /// The users that can sign in, but no longer in `later`.
+    pub fn locked_out_in<'a>(&'a self, later: &'a Roles) -> impl Iterator<Item = &'a str> {
+        let may_connect = |name: &&str| later.used.iter().any(|it| it.name == *name && it.may_connect());
+        self.used.iter().filter(|it| it.may_connect()).map(|it| &*it.name).filter(move |name| !may_connect(name))
     }
 
     /// Lines that change with the rights and settings. The ways to keep users from signing in or writing do not affect them.
@@ -103,6 +112,7 @@ impl Roles {
                 "memberships",
             ),
             hash_line(&joined(presets, ";"), "default privileges"),
+            hash_line(&self.outside_public.join(";"), "usage of schema public"),
         ];
         schema.objects.iter().map(|it| hash_line(&it.access.join(";"), &it.label())).chain(shared).collect()
     }

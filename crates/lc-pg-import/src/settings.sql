@@ -31,7 +31,7 @@ UNION ALL
     SELECT 0, 'client_encoding', encoding, false FROM current_setting('server_encoding') encoding
     WHERE encoding NOT IN ('UTF8', 'SQL_ASCII') AND NOT EXISTS (SELECT FROM stored WHERE role = 0 AND name = 'client_encoding')
 UNION ALL
-    -- Operators set this one to stop the writes before a cut-over.
+    -- The import could not write with this one. The check reports it, unless an operator sets it later to stop the writes.
     SELECT role, name, value, false FROM stored WHERE NOT (name = 'default_transaction_read_only' AND role = 0)
 )
 SELECT pg_get_userbyid(nullif(role, 0)) AS role, name, is_hidden, CASE name

@@ -30,6 +30,8 @@ pub(crate) struct Database {
     pub collation: String,
     /// What Lightcone would do otherwise than the locale.
     pub locale_difference: Option<String>,
+    /// Whether transactions are read-only by default.
+    pub is_read_only: bool,
     pub wal_level: String,
     pub is_standby: bool,
     pub may_publish: bool,

@@ -50,9 +50,19 @@ const DIFFERENCES: &[(&str, &str, &str)] = &[
         "Replace the hashes, or verify them in the application",
     ),
     (
+        "prepared-rights",
+        "with these, the target's tables would admit users whom the source keeps out",
+        "Give the target the source's grants and policies",
+    ),
+    (
         "public-usage",
         "the schema public needs no USAGE in Lightcone, so these users could use their privileges in it",
         "Revoke those privileges",
+    ),
+    (
+        "read-only",
+        "the import does not copy its default_transaction_read_only, so users could write in Lightcone",
+        "Reset it, and set it in Lightcone after the import",
     ),
     (
         "stems",

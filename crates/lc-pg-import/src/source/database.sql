@@ -13,6 +13,14 @@ SELECT current_setting('server_version_num')::int AS version, quote_ident(curren
         WHEN CASE provider WHEN 'i' THEN false WHEN 'b' THEN locale = 'C' ELSE datctype IN ('C', 'POSIX') END
             THEN 'its locale C has only ASCII letters, but lower, upper, ILIKE and regular expressions would know all of Unicode'
     END AS locale_difference,
+    coalesce(
+        (SELECT split_part(pair, '=', 2) FROM pg_db_role_setting, unnest(setconfig) pair
+            WHERE setrole = 0 AND setdatabase IN (0, d.oid) AND pair ~ '^default_transaction_read_only=' ORDER BY setdatabase DESC LIMIT 1),
+        -- The server's value is hidden if the user has one of its own.
+        (SELECT reset_val FROM pg_settings WHERE name = 'default_transaction_read_only' AND NOT EXISTS (
+            SELECT FROM pg_db_role_setting, unnest(setconfig) pair
+            WHERE pg_get_userbyid(setrole) = session_user AND pair ~ '^default_transaction_read_only=')),
+        'off')::bool AS is_read_only,
     current_setting('wal_level') AS wal_level, pg_is_in_recovery() AS is_standby,
     has_database_privilege(d.oid, 'CREATE') AS may_publish,
     EXISTS (SELECT FROM pg_language WHERE lanname = 'plpgsql' AND has_language_privilege(oid, 'USAGE')) AS may_use_plpgsql,

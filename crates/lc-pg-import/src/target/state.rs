@@ -104,6 +104,9 @@ impl State {
     /// Takes the name, the old value and the new one. It changes no row if the value is another.
     pub const ADVANCE: &str = "UPDATE lightcone_import.state SET value = $3 WHERE name = $1 AND value = $2";
 
+    /// Opens a step that creates objects. With regions, a transaction must begin with DDL to run any.
+    pub const BEGIN_DDL: &str = "BEGIN; COMMENT ON TABLE lightcone_import.state IS NULL";
+
     pub fn conflict() -> Error {
         Error::fatal("the progress that the target stores is not the one that this import has committed").with_remedy(
             "another import may write to this database, or it has lost commits in a restore or a manual failover; \
@@ -113,13 +116,14 @@ impl State {
 }
 
 impl Target {
-    /// Runs `work` in one transaction with a change of the state, exactly once.
+    /// Runs `work` in one transaction with a change of the state, exactly once. `begin` opens the transaction.
     pub async fn step(
         &mut self,
+        begin: &str,
         (name, old, new): (&str, &str, &str),
         work: impl AsyncFn(&mut Connection) -> Result<()>,
     ) -> Result<()> {
-        let read = format!("BEGIN; SELECT value FROM lightcone_import.state WHERE name = '{name}' FOR UPDATE");
+        let read = format!("{begin}; SELECT value FROM lightcone_import.state WHERE name = '{name}' FOR UPDATE");
         let commit = format!("{}; COMMIT", State::assignment(&[(name, new)]));
         let attempt = async |connection: &mut Connection| match connection.value(&read).await? {
             value if value == new => connection.execute("ROLLBACK").await,

@@ -154,8 +154,8 @@ def test_a_key_deleted_between_attempts_is_reported(start_redis: Start, target: 
     following.process.kill()
     following.process.wait()
     client(source).delete("b")
-    result = transfer("import", "--from", url(source), "--to", url(target), *state, status=int(has_state))
-    assert "earlier attempt" in (failures(result)["b"] if has_state else str(result["warnings"]))
+    result = transfer("import", "--from", url(source), "--to", url(target), *state, status=1)
+    assert ("earlier attempt" if has_state else "the source lacks it") in failures(result)["b"]
 
 
 @pytest.mark.parametrize(("change", "stays"), [("FUNCTION DELETE shop", False), ("ACL SETUSER default -function", True)])
@@ -167,7 +167,8 @@ def test_only_a_deleted_library_is_deleted(start_redis: Start, target: int, stac
     following.wait_ready()
     assert run("FCALL", "answer", 0) == 42
     client(source).execute_command(*change.split())
-    following.cut_over()
+    # An import that can no longer list the libraries cannot vouch for them.
+    assert ("+function|list" in str(following.cut_over(int(stays))["errors"])) == stays
     assert ("shop" in str(run("FUNCTION", "LIST"))) == stays and run("FCALL", "own", 0) == 42
 
 

@@ -30,6 +30,8 @@ def test_a_large_update_commits_beside_small_ones_without_a_failover(start_clust
 @pytest.mark.parametrize("region", [US, EU])
 def test_large_keys_are_written_without_a_failover(start_cluster, region):
     cluster = start_cluster(options=("--bandwidth-mbit", "10"), keys="consistent")
+    # The link needs 15 s for these values, and a write waits 10 s for its copies by default.
+    cluster.cli("table", "alter", "default", "--ack-timeout-ms", "60000")
     values = {f"file:{number}": os.urandom(size) for number, size in enumerate([6 << 20, *[200_000] * 60])}
     with cluster.redis(region, decode_responses=False, socket_timeout=120).pipeline(transaction=False) as pipeline:
         for key, content in values.items():

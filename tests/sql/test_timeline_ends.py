@@ -51,7 +51,10 @@ def test_the_drop_of_a_restricted_database_is_undone_on_an_idle_node(nodes, arch
     new = nodes.init(US)
     sql = serve_sql(new)
     new.restore(*options)
-    nodes.join(new.start(), "eu-west").start()
+    eu = nodes.join(new.start(), "eu-west")
+    # Only eu-west had the restricted partition, and it kept no archive.
+    (eu.directory / "tables-to-restore").unlink()
+    eu.start()
     assert wait_until(lambda: value(sql.connect(dbname="shop"), "SELECT id FROM t"), "the database is back") == 1
 
 

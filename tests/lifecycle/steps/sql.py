@@ -1,4 +1,4 @@
-"""Erasing SQL rows, large transactions, stored code, imports, and restoring one table into the running cluster."""
+"""Erasing SQL rows, large transactions, online indexes, stored code, imports, and restoring one table into the running cluster."""
 
 from contextlib import suppress
 
@@ -9,6 +9,7 @@ from databases import Database
 from importing import Import, create_source, source_server
 from model import ANCHOR, SQL_CANARY, SQL_TABLES
 from restoring import moment, utc
+from sessions import failure
 
 from .erasure import backup_options, wait_for_erasure
 from .registry import step
@@ -36,6 +37,23 @@ def replace_all_pages(run: Run) -> None:
             assert connection.execute("SELECT DISTINCT edition FROM pages").fetchall() == [(edition,)]
 
     run.until(f"{node} answers a read of the pages", check)
+
+
+@step(when=bank.serving_nodes, weight=2)
+def rebuild_an_index_online(run: Run) -> None:
+    """Transfers go on meanwhile, and a reader of any node keeps its snapshot. The bank's check reads the new index."""
+    builder, reader = (run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2))
+    lookup = f"{bank.TRANSFERS} WHERE source = 0 ORDER BY id"
+
+    def check() -> None:
+        with bank.session(reader) as connection:
+            connection.execute("BEGIN ISOLATION LEVEL REPEATABLE READ, READ ONLY")
+            balances = connection.execute("TABLE accounts").fetchall()
+            bank.administer(run, builder, "bank", "REINDEX INDEX CONCURRENTLY by_source")
+            connection.execute(lookup)
+            assert connection.execute("TABLE accounts").fetchall() == balances
+
+    run.until(f"{reader} reads beside the rebuild at {builder}", check)
 
 
 BELL = """
@@ -138,7 +156,8 @@ def drop_and_restore_table(run: Run) -> None:
 
 @step(when=bank.takes_open_tables, weight=1)
 def import_from_postgresql(run: Run) -> None:
-    """A table moves into the bank. The importer is killed once, and the next one may use another node."""
+    """A table moves into the bank. The importer is killed once, and the next one may use another node. After the
+    switch, the source refuses writes, and another run leaves the application's rows alone."""
     table, nodes = f"imported_{next(run.numbers)}", [run.sql_random.choice(bank.serving_nodes(run)) for _ in range(2)]
     with source_server() as server, create_source(server, "old").connect() as old:
         source = Database(server.port, "old")
@@ -153,9 +172,12 @@ def import_from_postgresql(run: Run) -> None:
             first.wait_ready()
         old.execute(f"INSERT INTO {table} DEFAULT VALUES")
         start(nodes[1]).cut_over()
+        assert failure(old, f"DELETE FROM {table}") == "25006", "the source takes writes after the switch"
+        bank.administer(run, nodes[0], "bank", f"UPDATE {table} SET id = 3 WHERE id = 2")
+        assert "applications have switched" in start(nodes[0]).error()
 
     def check() -> None:
         with bank.session(nodes[0]) as connection:
-            assert connection.execute(f"SELECT id FROM {table} ORDER BY id").fetchall() == [(1,), (2,)]
+            assert connection.execute(f"SELECT id FROM {table} ORDER BY id").fetchall() == [(1,), (3,)]
 
     run.until(f"{nodes[0]} reads the imported rows", check)
